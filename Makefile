@@ -23,7 +23,7 @@ LAB := runtime criu $(PRODUCT) bin/vzlab bin/vzprobe
 .PHONY: help deps web build build-failpoints provider install package cli-cross proto census check demo clean FORCE
 .PHONY: test test-all test-due release-check suites model mutants fuzz soak
 .PHONY: bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-replica bench-network bench-rootfs bench-trees bench-store
-.PHONY: bench-scheduler bench-quality bench-web bench-gap bench-counts
+.PHONY: bench-scheduler bench-quality bench-web bench-failover bench-gap bench-counts
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / {sub("%", "NAME", $$1); printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -171,6 +171,10 @@ bench-scheduler: ## placements per second, and time and memory of plans, beside 
 bench-web: ## what the web page's first view loads of 1,000 nodes and 20,000 containers, beside the full lists
 	$(NEED) browser page $(PRODUCT) bin/vzbenchweb
 	bin/vzbenchweb
+
+bench-failover: ## verify, and a failover with and without ten open pages, at 100 and 1,000 nodes with 50 HA containers each
+	$(NEED) $(PRODUCT) bin/vzbenchfailover
+	bin/vzbenchfailover
 
 bench-quality: ## rebalancing plans beside hbal's on the same clusters, judged by a referee
 	$(NEED) bin/vzbenchsched

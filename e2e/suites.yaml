@@ -481,6 +481,30 @@ suites:
     tests: [TestHotNode]
     needs: [lab, debian-redis]
     guards: [pkg/balance, pkg/scheduler, pkg/master/internal/control/rebalance]
+  - name: placement
+    groups: [long]
+    minutes: 5
+    load: computes
+    packages: [./e2e/placement]
+    needs: [lab, debian-postgres]
+    guards: [pkg/master/internal/placement, pkg/master/internal/control/ha, pkg/master/internal/control/rebalance, pkg/node/internal/cgroup]
+  - name: hot-node
+    groups: [long]
+    minutes: 7
+    load: alone
+    packages: [./e2e/placement]
+    tests: [TestHotNodeWithDefaults]
+    needs: [lab, debian-postgres, debian-12-systemd]
+    guards: [pkg/balance, pkg/master/internal/control/rebalance]
+  - name: week
+    groups: [long]
+    minutes: 3
+    load: computes
+    packages: [./pkg/master/internal/control/rebalance]
+    tests: [TestWeek]
+    again: true
+    args: [-nodes, "100", -days, "7"]
+    guards: [pkg/master/internal/placement, pkg/master/internal/control/outlook, pkg/master/internal/control/ha]
   - name: disasters
     groups: [long]
     minutes: 3.6
@@ -725,6 +749,15 @@ suites:
     args: [-vm]
     needs: [vm-13]
     guards: [pkg/node/internal/cgroup]
+  - name: vm-memory
+    groups: [vm]
+    minutes: 7
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestOvercommit]
+    args: [-vm]
+    needs: [vm-13]
+    guards: [pkg/node/internal/cgroup, pkg/node/internal/usage, pkg/master/internal/control/rebalance]
   - name: vm-limits
     groups: [vm]
     minutes: 6.5

@@ -27,6 +27,8 @@ Options:
   --nat-address IP  a spare address of the hosts' LAN for the NAT and for forwarded ports. It moves with the gateway,
                     so that connections survive the maintenance of any host
   --network NAME    the name of the network (default: main)
+  --ram-guarantee N init: reserve N per cent of each container's --ram; the rest is shared. 100 never promises memory
+                    twice (default: 25)
 TEXT
 }
 
@@ -38,7 +40,7 @@ label='[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?'
 secret='[A-Za-z0-9_.:-]+'
 as_master=
 # Values go into configuration files unquoted, so each must match its pattern.
-declare -A opt=() pattern=([name]=$label [address]=$ipv4 [gateway]=$ipv4 [bridge]='[A-Za-z0-9][A-Za-z0-9_.-]{0,14}' [network]=$label ['nat-address']=$ipv4
+declare -A opt=() pattern=([name]=$label [address]=$ipv4 [gateway]=$ipv4 [bridge]='[A-Za-z0-9][A-Za-z0-9_.-]{0,14}' [network]=$label ['ram-guarantee']='(100|[1-9][0-9]?)%?' ['nat-address']=$ipv4
 	[master]="$ipv4(,$ipv4)*" [vni]='[1-9][0-9]{0,6}' [token]=$secret ['master-token']=$secret)
 
 die() {
@@ -74,7 +76,7 @@ load() {
 
 save() {
 	local key
-	for key in name address master bridge gateway network vni; do
+	for key in name address master bridge gateway network vni ram-guarantee; do
 		[[ ! -v opt[$key] ]] || echo "--$key=${opt[$key]}"
 	done >"$etc/setup.conf.new"
 	mv "$etc/setup.conf.new" "$etc/setup.conf"
@@ -260,6 +262,8 @@ init() {
 		sleep 1
 	done
 	default_layout
+	ctl placement set "ram-guarantee=${opt[ram-guarantee]:=25}" >/dev/null
+	echo "Each container is guaranteed ${opt[ram-guarantee]%\%} % of its --ram. Change that with 'vzctl-cluster placement set ram-guarantee=N%'."
 	if [[ -v opt[network] ]]; then
 		create_network ${opt[vni]:+--vni "${opt[vni]}"}
 		echo "Containers get an address in $(subnet), or the one that you give, such as --ipadd ${opt[gateway]%.*.*}.1.1/16."

@@ -24,11 +24,11 @@ func addGroup(root *cobra.Command, name string, commands ...*cobra.Command) {
 // flagGroups divide a list of more than manyFlags. A flag NAME-del stands with NAME, and one that is not named here comes first.
 var flagGroups = []struct{ name, flags string }{
 	{"Action", "plan apply rehearse prepare unprepare monitor pause resume cancel"},
-	{"Resource", "cpus cpuunits cpulimit cpumask ram swap numproc diskspace diskinodes iolimit iopslimit ioprio"},
+	{"Resource", "cpus cpuunits cpulimit cpumask ram ram-guarantee swap numproc diskspace diskinodes iolimit iopslimit ioprio"},
 	{"Network", "network bridge bridge-map ipadd ipdel no-address gateway nameserver searchdomain netif new-mac rate"},
 	{"Guest", "hostname userpasswd ssh-key user-data init nesting privileged sandbox onboot bootorder"},
 	{"Storage", "layout storage volume bind bind-accept device"},
-	{"Placement", "on pool constraint affinity anti-affinity spread rebalance relax no-make-room"},
+	{"Placement", "on pool constraint prefer affinity anti-affinity spread rebalance relax no-make-room"},
 	{"Migration", "fallback postcopy allow-inode-change max-downtime bwlimit throttle parallel deadline keep-sessions audit no-retain"},
 	{"Availability", "ha ha-priority replica replica-interval max-data-loss"},
 }

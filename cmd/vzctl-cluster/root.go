@@ -72,7 +72,7 @@ CTID is a container's number or its name.`,
 	addGroup(root, "Storage and Backup", tasks.SnapshotCommand(a), tasks.VolumeCommand(a), containers.LayoutCommand(a), backups.BackupCommand(a),
 		backups.RestoreBackupCommand(a), backups.BackupScheduleCommand(a), tasks.CancelCommand(a))
 	addGroup(root, "Host Maintenance", hosts.NodeCommand(a), maintenance.EvacuateCommand(a), maintenance.RestoreNodeCommand(a), maintenance.RollingCommand(a),
-		migration.CheckCommand(a), planning.RebalanceCommand(a), planning.CapacityCommand(a), planning.DumpCommand(a),
+		migration.CheckCommand(a), planning.PlacementCommand(a), planning.RebalanceCommand(a), planning.CapacityCommand(a), planning.DumpCommand(a),
 		planning.SimulateCommand(a))
 	addGroup(root, "Monitoring", health.StatusCommand(a), health.TopCommand(a), health.EventsCommand(a), health.NotifyCommand(a),
 		jobs.Command(a), migration.MigrationsCommand(a), migration.HistoryCommand(a), access.UICommand(a),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vzcluster/vzcluster/internal/standing"
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/enroll"
@@ -159,6 +160,7 @@ func (o *options) run(ctx context.Context) error {
 
 // runObserved runs m until ctx ends, and the exporter a moment longer: it is told of the last migrations that m closes, too.
 func runObserved(ctx context.Context, m *master.Master, exporter *telemetry.Exporter) error {
+	ctx = standing.With(ctx)
 	beside, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(func() { exporter.Run(beside) })

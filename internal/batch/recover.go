@@ -32,7 +32,7 @@ func Recovery(ctx context.Context, c *client.Client, r *vzpb.RecoverNodeRequest,
 		}
 		b.Items = append(b.Items, it)
 	}
-	return planned(b, &vzpb.FailoverRequest{HostIsOff: r.HostIsOff, LostNode: r.Node})
+	return planned(b, &vzpb.FailoverRequest{HostIsOff: r.HostIsOff, LostNode: r.Node, Relax: r.Relax})
 }
 
 // recover gives no order for a container that has left the node: high availability may be faster, and the operator's word is about no other host.
@@ -49,7 +49,7 @@ func (r *Runner) recover(ctx context.Context, it *cluster.BatchItem) error {
 		err = cli.Errorf(client.Conflict, "host %s has booted since this recovery began; look at it, and repeat the recovery if need be", n.Name)
 	case s.Source == cluster.FromBackup && req.HostIsOff:
 		_, err = client.Submit(ctx, c.Untimed(), vzpb.ClusterClient.RestoreFromRepository,
-			&vzpb.RestoreStoredRequest{OpKey: req.OpKey, Name: it.CTID, Repository: s.Backup.Repository, Id: s.Backup.ID, Replace: true, LostNode: req.LostNode})
+			&vzpb.RestoreStoredRequest{OpKey: req.OpKey, Name: it.CTID, Repository: s.Backup.Repository, Id: s.Backup.ID, Replace: true, LostNode: req.LostNode, Relax: req.Relax})
 	default:
 		_, err = client.Submit(ctx, c.Untimed(), vzpb.ClusterClient.Failover, req)
 	}

@@ -34,6 +34,19 @@ type RoomKeeper interface {
 	Usable() (uint64, error)
 }
 
+// MemoryKeeper is a [Keeper] that has the kernel protect the containers' memory.
+type MemoryKeeper interface {
+	// Protect is told all running containers, once a second.
+	Protect(all []Guarantee) error
+}
+
+// Guarantee is how much memory one run of a container is guaranteed.
+type Guarantee struct {
+	CTID         string
+	Pid          int
+	Bytes, Limit uint64 // a limit of 0 is none
+}
+
 // Provider gives the runtime that embeds it a [Keeper], and adds nothing to its exported methods.
 type Provider struct{ k Keeper }
 

@@ -20,6 +20,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Nodes offline: {{ $value }}. See 'vzctl-cluster node list'."
+      - alert: VzclusterNoFailover
+        expr: vzcluster_node_failover_stuck{job="vzcluster"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "If {{ $labels.node }} dies, {{ $value }} of its containers with high availability stay down. See 'vzctl-cluster placement status'."
       - alert: VzclusterContainerFailed
         expr: sum(vzcluster_containers{job="vzcluster",state="failed"}) > 0
         for: 10m

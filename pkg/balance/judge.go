@@ -104,7 +104,7 @@ func (j *Judge) Look(v View) Decision {
 // heat finds the nodes that have been hot for long enough, the hottest first, and names the busiest one.
 func (j *Judge) heat(v View) (lasting []string, busiest string) {
 	limit := float64(v.Settings.Threshold) / 100
-	share := map[string]float64{}
+	share, of := map[string]float64{}, map[string]string{}
 	top := ""
 	next := map[string]int{}
 	for _, n := range v.Snapshot.Nodes {
@@ -112,7 +112,14 @@ func (j *Judge) heat(v View) (lasting []string, busiest string) {
 		if !known || n.State != cluster.NodeOnline || n.Capacity.CPUMilli == 0 {
 			continue
 		}
-		share[n.Name] = float64(used) / float64(n.Capacity.CPUMilli)
+		share[n.Name], of[n.Name] = float64(used)/float64(n.Capacity.CPUMilli), "CPU"
+		rate := func(what string, used uint64, full float64) {
+			if full > 0 && float64(used) > max(limit, share[n.Name])*full {
+				share[n.Name], of[n.Name] = float64(used)/full, what
+			}
+		}
+		rate("disk", v.Figures.Whole[n.Name].Mean.DiskBps, n.Full.Disk)
+		rate("network", v.Figures.Whole[n.Name].Mean.NetBps, n.Full.Net)
 		if top == "" || share[n.Name] > share[top] {
 			top = n.Name
 		}
@@ -126,12 +133,12 @@ func (j *Judge) heat(v View) (lasting []string, busiest string) {
 	j.hot = next
 	slices.SortStableFunc(lasting, func(a, b string) int { return cmp.Compare(share[b], share[a]) })
 	for i, node := range lasting {
-		lasting[i] = fmt.Sprintf("node %s is hot: its sustained CPU load is %.0f %%", node, 100*share[node])
+		lasting[i] = fmt.Sprintf("node %s is hot: its sustained %s load is %.0f %%", node, of[node], 100*share[node])
 	}
 	if top == "" {
 		return nil, "no load is known yet"
 	}
-	return lasting, fmt.Sprintf("the busiest node, %s, has a sustained CPU load of %.0f %%", top, 100*share[top])
+	return lasting, fmt.Sprintf("the busiest node, %s, has a sustained %s load of %.0f %%", top, of[top], 100*share[top])
 }
 
 // Share is the mean CPU load of each node as a part of its capacity, with the containers where they are in the snapshot.
@@ -158,17 +165,17 @@ func (v View) movable() scheduler.Snapshot {
 		if why := v.History.Fixed[c.ID]; why != "" && c.Fixed == "" {
 			c.Fixed = why
 		}
-		c.Avoid = v.History.Avoid[c.ID]
+		c.Avoid = slices.Concat(c.Avoid, v.History.Avoid[c.ID])
 	}
 	return s
 }
 
-// Profile is the scheduler's own, with the operator's threshold as the high water of the CPU load.
+// Profile is the scheduler's own, with the operator's threshold as the high water of the CPU, disk and network load.
 func Profile(r cluster.Rebalance) scheduler.Profile {
 	p := scheduler.DefaultProfile
 	p.Dims = slices.Clone(p.Dims)
 	for i := range p.Dims {
-		if p.Dims[i].Name == "cpu load" {
+		if strings.HasSuffix(p.Dims[i].Name, " load") {
 			p.Dims[i].High = float64(r.Threshold) / 100
 		}
 	}
@@ -228,13 +235,19 @@ func evenness(s scheduler.Snapshot, v View, o scheduler.Options) *scheduler.Plan
 	s.Nodes, s.Containers = slices.Clone(s.Nodes), slices.Clone(s.Containers)
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Load = scheduler.Load{}
+		n.Load = scheduler.Load{Memory: n.Load.Memory}
 		n.Cordoned = n.Cordoned || share[n.Name] > calm*float64(v.Settings.Threshold)/100
 	}
 	for i := range s.Containers {
 		s.Containers[i].Load = scheduler.Load{Memory: s.Containers[i].Load.Memory}
 	}
-	p := scheduler.Balance(scheduler.NewModelFor(s, Profile(v.Settings)), o)
+	byPromise := Profile(v.Settings)
+	for i := range byPromise.Dims {
+		if byPromise.Dims[i].Name == "memory use" { // it still keeps containers off full nodes
+			byPromise.Dims[i].Weight = 0
+		}
+	}
+	p := scheduler.Balance(scheduler.NewModelFor(s, byPromise), o)
 	if gain := p.Before.Spread - p.After.Spread; len(p.Moves) == 0 || gain < worth*p.Before.Spread || gain < least {
 		return nil
 	}

@@ -49,6 +49,7 @@ const (
 	CodeMoveFailed       = "move-failed"
 	CodeMoved            = "moved"
 	CodeSideMove         = "side-move"
+	CodeSpareLost        = "spare-lost"
 	CodeNoGain           = "no-gain"
 	CodeNotRehearsed     = "not-rehearsed"
 	CodeGatewayStuck     = "gateway-stuck"

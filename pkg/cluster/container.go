@@ -50,6 +50,7 @@ type Spec struct {
 	Template         string        `json:"template"`
 	Hostname         string        `json:"hostname,omitempty"`
 	Resources        Resources     `json:"resources"`
+	MemoryGuarantee  uint64        `json:"ram_guarantee,omitempty"`
 	SwapBytes        uint64        `json:"swap_bytes,omitempty"`
 	CPUUnits         uint64        `json:"cpuunits,omitempty"`
 	CPULimit         uint64        `json:"cpulimit,omitempty"`

@@ -49,6 +49,8 @@ type Failover struct {
 	Next    time.Time `json:"next,omitzero"`
 	// Data says what it went on with and what was left behind, if that was a replica. Store format 5.
 	Data string `json:"data,omitempty"`
+	// Relaxed are the rules that it has broken, until they hold again. Store format 6.
+	Relaxed []RuleKind `json:"relaxed,omitempty"`
 }
 
 // AwaitGuard is called before c's spec gets a value of HA. Whether c is wanted to run does not count: its node may not have heard of a stop.
@@ -83,6 +85,8 @@ type HAStatus struct {
 	Waiting  []string      `json:"waiting,omitempty"` // nodes that have not yet followed the last arm or disarm
 	// Containers are those that are to be started elsewhere, in the order in which they would be.
 	Containers []HAContainer `json:"containers"`
+	// Omitted counts those that are left out of a very long list. None of them has a problem, unless all in the list have.
+	Omitted int `json:"omitted,omitempty"`
 }
 
 // HAContainer is one container's part of a [HAStatus].
@@ -93,11 +97,16 @@ type HAContainer struct {
 	State    string         `json:"state"`
 	Priority int            `json:"priority"`
 	Storage  string         `json:"storage"`
-	Others   []string       `json:"others"` // nodes that could take it over now
+	Others   []string       `json:"others"` // nodes that could take it over now; in a large cluster only one of them
 	Last     Failover       `json:"last,omitzero"`
 	Problem  string         `json:"problem,omitempty"`   // why it would not be started elsewhere now
 	NoTarget string         `json:"no_target,omitempty"` // why Others is empty
 	Replica  *ReplicaStatus `json:"replica,omitempty"`
+
+	Cause     StuckCause `json:"cause,omitempty"`     // the kind of NoTarget
+	MakeRoom  bool       `json:"make_room,omitempty"` // other containers would move first
+	Relaxed   []RuleKind `json:"relaxed,omitempty"`   // the rules that it would break
+	Unchecked bool       `json:"unchecked,omitempty"` // it is new where it is, so Others is not known yet
 }
 
 // validateHA checks what a spec says of storage and high availability.

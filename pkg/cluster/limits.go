@@ -30,7 +30,7 @@ func (s Spec) Limits() Resources {
 	return l
 }
 
-// Need returns what placement counts for the container: its resources, with the volumes that are on the node's own disk.
+// Need returns the container's resources, with the volumes that are on the node's own disk. Placement counts [PlacementSettings.Need].
 func (s Spec) Need() Resources {
 	need := s.Resources
 	for _, v := range s.Volumes {

@@ -61,4 +61,12 @@ type HostUsage struct {
 	NetBytes     uint64 `json:"net_bytes"`
 	DiskBytes    uint64 `json:"disk_bytes"`
 	CPUWaitNanos uint64 `json:"cpu_wait_ns"` // in which some task waited for a CPU (PSI); 0: not counted
+
+	// The rest is as it is now, and 0 if it is not known.
+	MemoryTotal uint64 `json:"memory_total_bytes,omitempty"`
+	// MemoryPressure is the share of the last half minute in which some task waited for memory while the host itself was short of it.
+	MemoryPressure float64 `json:"memory_pressure,omitempty"`
+	// The bytes per second at which its busiest disk, or its busiest link, would be saturated by the present kind of work.
+	DiskCapacity uint64 `json:"disk_capacity_bps,omitempty"`
+	NetCapacity  uint64 `json:"net_capacity_bps,omitempty"`
 }

@@ -60,6 +60,7 @@ const (
 	FieldAffinity     = "rules.affinity"
 	FieldAntiAffinity = "rules.anti_affinity"
 	FieldSpread       = "rules.spread"
+	FieldPrefer       = "rules.prefer"
 )
 
 // params has a row for every field of [Spec], in the order in which they are validated. The command line, the REST reference and the
@@ -72,7 +73,9 @@ var params = located([]Param{
 	{Field: FieldCPU, Flag: "cpus", Unit: UnitMilliCPU, Min: 1, Max: MaxCPUMilli, Initial: DefaultCPUMilli, Example: "1", LiftedBy: FieldUnlimitedCPU, Format: Format1,
 		Doc: "The number of CPUs."},
 	{Field: FieldMemory, Flag: "ram", Unit: UnitBytes, Min: MinMemory, Max: MaxBytes, Initial: DefaultMemory, Example: "512M", LiftedBy: FieldUnlimitedMemory, Format: Format1,
-		Doc: "Memory, without swap."},
+		Doc: "The limit of its memory, without swap."},
+	{Field: FieldRAMGuarantee, Flag: "ram-guarantee", None: "default", Unit: UnitBytes, Min: 1 << 20, Max: MaxBytes, Default: "the cluster's share of the limit", Example: "256M", Format: Format6, check: checkGuarantee,
+		Doc: "The part of its memory that placement reserves, and that the kernel reclaims last."},
 	{Field: FieldDisk, Flag: "diskspace", Arg: "SIZE[:SIZE]", Unit: UnitBytes, Min: MinDisk, Max: MaxBytes, Initial: DefaultDisk, Example: "10G", LiftedBy: FieldUnlimitedDisk, Format: Format1,
 		Doc: "The disk space of its root."},
 	{Field: FieldSwap, Flag: "swap", Unit: UnitBytes, Max: MaxBytes, Default: "none", Example: "512M", Format: Format1,
@@ -144,6 +147,8 @@ var params = located([]Param{
 		Doc: "Use only nodes whose label `pool` has this value. Without one, only nodes outside all pools."},
 	{Field: FieldConstraints, Flag: "constraint", Arg: "KEY=VALUE|KEY!=VALUE", None: "none", Kind: ParamSet, Example: "disk=ssd rack!=r1", By: ByMasters, Format: Format2, check: checkRules,
 		Doc: "Up to 16 conditions on its node's labels, `KEY=VALUE` or `KEY!=VALUE`, which must all hold."},
+	{Field: FieldPrefer, Flag: "prefer", Arg: "KEY=VALUE|KEY!=VALUE", None: "none", Kind: ParamSet, Example: "disk=ssd rack!=r1", By: ByMasters, Format: Format6, check: checkRules,
+		Doc: "Up to 16 conditions on its node's labels that need not hold. A node that meets more of them is chosen first."},
 	{Field: FieldAffinity, Flag: "affinity", Arg: "GROUP[@LABEL]", None: "none", Kind: ParamSet, Example: "web web@rack", By: ByMasters, Format: Format2, check: checkRules,
 		Doc: "Groups whose containers stay on one node, or with `GROUP@LABEL` in one failure domain: where the label has one value."},
 	{Field: FieldAntiAffinity, Flag: "anti-affinity", Arg: "GROUP[@LABEL]", None: "none", Kind: ParamSet, Example: "db db@rack", By: ByMasters, Format: Format2, check: checkRules,

@@ -98,7 +98,8 @@ type Setting struct {
 
 	Network string `json:"network,omitempty"` // see [SettingNewContainers]
 
-	Paused string `json:"paused,omitempty"` // see [RebalanceStatus.Paused]. Since [Format6]
+	Paused    string             `json:"paused,omitempty"` // see [RebalanceStatus.Paused]. Since [Format6]
+	Placement *PlacementSettings `json:"placement,omitempty"`
 }
 
 // SettingRebalance is the name of the setting that has [Rebalance].

@@ -10,6 +10,9 @@ const (
 	PriorityEvacuation Priority = 1
 )
 
+// JobFailover is the [Migration.Job] of a move that makes room for a failover, or mends a rule that one has broken.
+const JobFailover = "failover"
+
 // MigrationLimits cap how many migrations each node takes part in at a time.
 type MigrationLimits struct {
 	Inbound  int `json:"inbound"`

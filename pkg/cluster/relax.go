@@ -2,7 +2,7 @@ package cluster
 
 import "slices"
 
-// RuleKind names placement rules that a maintenance job may relax.
+// RuleKind names placement rules that a maintenance job or a failover may relax.
 type RuleKind string
 
 // The kinds of rules.

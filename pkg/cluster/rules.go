@@ -10,7 +10,7 @@ import (
 // PoolLabel is the label of a node that says to which pool it belongs.
 const PoolLabel = "pool"
 
-// Rules say on which nodes a container may be. Placement, migration and rebalancing keep all of them but Spread, which is a preference.
+// Rules say on which nodes a container may be. Placement, migration and rebalancing keep all of them but Spread and Prefer, which are preferences.
 //
 // A group is GROUP or GROUP@LABEL. It is named by the whole text, so web and web@rack are two groups. Its domains are the nodes, or with
 // a label the failure domains that the label's values name; a node without that label is a domain of its own.
@@ -25,17 +25,19 @@ type Rules struct {
 	AntiAffinity []string `json:"anti_affinity,omitempty"`
 	// Spread: the containers of a group are as evenly over its domains as can be. Never a reason to refuse a node.
 	Spread []string `json:"spread,omitempty"`
+	// Prefer are conditions like Constraints, of which as many as possible are to hold. Since [Format6].
+	Prefer []string `json:"prefer,omitempty"`
 }
 
 // IsZero tells whether there are no rules.
 func (r Rules) IsZero() bool {
-	return r.Pool == "" && len(r.Constraints)+len(r.Affinity)+len(r.AntiAffinity)+len(r.Spread) == 0
+	return r.Pool == "" && len(r.Constraints)+len(r.Affinity)+len(r.AntiAffinity)+len(r.Spread)+len(r.Prefer) == 0
 }
 
 // Clone returns rules that share nothing with r.
 func (r Rules) Clone() Rules {
 	r.Constraints, r.Affinity = slices.Clone(r.Constraints), slices.Clone(r.Affinity)
-	r.AntiAffinity, r.Spread = slices.Clone(r.AntiAffinity), slices.Clone(r.Spread)
+	r.AntiAffinity, r.Spread, r.Prefer = slices.Clone(r.AntiAffinity), slices.Clone(r.Spread), slices.Clone(r.Prefer)
 	return r
 }
 
@@ -142,6 +144,7 @@ func (r Rules) validate() error {
 		check func(string) error
 	}{
 		{"constraint", r.Constraints, func(s string) error { _, err := ParseConstraint(s); return err }},
+		{"prefer", r.Prefer, validatePreference},
 		{"affinity", r.Affinity, validateGroup("affinity")},
 		{"anti-affinity", r.AntiAffinity, validateGroup("anti-affinity")},
 		{"spread", r.Spread, validateGroup("spread")},
@@ -162,6 +165,13 @@ func (r Rules) validate() error {
 		if slices.Contains(r.AntiAffinity, g) {
 			return &InvalidError{"anti-affinity", g, "the same group also has an affinity rule", "use --affinity or --anti-affinity"}
 		}
+	}
+	return nil
+}
+
+func validatePreference(s string) error {
+	if _, err := ParseConstraint(s); err != nil {
+		return &InvalidError{"prefer", s, "not a condition on a node's label", "for example disk=ssd or rack!=r1"}
 	}
 	return nil
 }

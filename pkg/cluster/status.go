@@ -18,6 +18,8 @@ type Status struct {
 	Format     int            `json:"format"`           // of the records that is in force
 	Alarms     []string       `json:"alarms,omitempty"` // what an operator should look at
 	Gossip     map[string]int `json:"gossip,omitempty"` // members by what the others say of them; absent if this master takes no part
+
+	Outlook *Outlook `json:"outlook,omitempty"` // absent until the leader has worked it out
 }
 
 // Gone is what the cluster remembers of a destroyed container: so that a copy which turns up later on a node that was off can be

@@ -61,6 +61,8 @@ type agent struct {
 	stuck map[string]bool
 	// usage of a container that runs, nil: none is reported.
 	usage func(ctid string) *vzpb.Usage
+	// host is what the whole host uses; nil: not measured.
+	host func() *vzpb.HostUsage
 	// period between two reports, 0: a second.
 	period time.Duration
 	// gossip is this agent's part in it; nil: none.
@@ -178,6 +180,9 @@ func (a *agent) report(seq uint64) *vzpb.Report {
 	info, _ := json.Marshal(a.info)
 	r := &vzpb.Report{Seq: seq, Node: a.name, BootId: a.boot, AgentStarts: a.starts, InfoJson: info, Templates: slices.Clone(a.templates),
 		ListsRemains: a.remains, ReplicasJson: a.replicas, Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks), Prunes: slices.Clone(a.prunes)}
+	if a.host != nil {
+		r.Host = a.host()
+	}
 	if a.gossip != nil {
 		r.HostJson, _ = json.Marshal(cluster.HostNow{Keyring: a.gossip.Generation()})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/internal/standing"
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/api"
@@ -20,6 +21,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/notify"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/outlook"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/replica"
@@ -29,6 +31,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
 // lead wires and runs the components of one term. If any of them fails, the master gives up the leadership.
@@ -52,8 +55,11 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	defer slog.Info("no longer leading", "master", m.cfg.ID, "term", number)
 	defer m.peers.Lead(&peers.Leadership{Resign: resign, Probe: t.Registry.Probe})()
 	defer m.api.Lead(t)()
+	standing.Offer(ctx, func() []cluster.NodeOutlook { return t.Outlook.Latest().Nodes })
+	defer standing.Offer(ctx, func() []cluster.NodeOutlook { return nil })
 
-	for _, run := range []func(context.Context) error{t.Hub.Run, t.Provision.Run, t.Rebalance.Watch, t.Rebalance.Execute, m.peers.Promote, m.peers.RaiseFormat, m.peers.RecordAddresses} {
+	for _, run := range []func(context.Context) error{t.Hub.Run, t.Provision.Run, t.Rebalance.Watch, t.Rebalance.Execute, t.Outlook.Run, t.Outlook.Survey,
+		m.peers.Promote, m.peers.RaiseFormat, m.peers.RecordAddresses} {
 		g.Go(func() error { return run(ctx) })
 	}
 	for name, f := range m.reconcilers(t) {
@@ -62,6 +68,7 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	migrations := &migration.Controller{Context: ctx, Term: number, Timeouts: m.cfg.Timeouts, Closed: m.cfg.Closed}
 	g.Go(func() error { return runner.RunUrgent(ctx, "migrations", migrations.Reconcile) })
 	g.Go(func() error { return runner.RunPeriodic(ctx, "garbage", gc.Reconcile) })
+	g.Go(func() error { return runner.RunPeriodic(ctx, "rules", t.HA.Mend) })
 	g.Go(func() error { return runner.RunPeriodic(ctx, "rolling", t.Maintenance.Rollings) })
 	g.Go(func() error { return bulk.Controller{Store: m.store, Self: m.api.Self}.Run(ctx) })
 	g.Go(func() error { return notify.Sender{Store: m.store, Seal: m.cfg.Seal}.Run(ctx) })
@@ -89,11 +96,19 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 	t.Provision = provision.New(ctx, t.Allocator, t.Registry.Held, cfg.Leases.Period)
 	t.Queue = &migration.Queue{Term: number, Timeouts: cfg.Timeouts, Downtime: cfg.Downtime,
 		Usage: func(c cluster.Container) *cluster.Usage { return t.Registry.Of(c.Node).UsageOf(c) }}
+	t.HA.Move = func(tx *placement.Txn, c cluster.Container, to string, p cluster.Priority, now time.Time) error {
+		_, err := t.Queue.Enqueue(tx, c, migration.Request{Target: to, Priority: p, Job: cluster.JobFailover, Throttle: true}, now)
+		return err
+	}
+	t.Outlook = &outlook.Controller{Store: m.store, Allocator: t.Allocator, Reports: t.Registry, Leases: cfg.Leases, Voters: m.peers.Voters, Ask: m.peers.Conns.Blockers}
 	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
-		Blockers: m.peers.Conns.Blockers,
-		Meter:    &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, Snapshot: t.Allocator.Snapshot}
+		Blockers: t.Outlook.Blockers, Reports: t.Registry, Preview: t.Allocator.Preview,
+		Room: func(ctx context.Context) map[string][]scheduler.Step {
+			return t.Outlook.For(ctx, m.store.View()).Room()
+		},
+		Meter: &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, Snapshot: t.Allocator.Snapshot}
 	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Preview: t.Allocator.Preview, Balance: t.Rebalance,
-		Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers, SurveyGateway: m.peers.Conns.SurveyGateway}
+		Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: t.Outlook.Blockers, SurveyGateway: m.peers.Conns.SurveyGateway}
 	return t, runner
 }
 

@@ -114,6 +114,7 @@ type Agent struct {
 	networks  []cluster.NodeNetwork // as last ordered
 	host      *vzpb.HostUsage       // as last measured; nil: not
 
+	placement     cluster.PlacementSettings // as far as a directive tells them
 	replicaOrders cluster.ReplicaOrders
 	initialCopies chan struct{} // a semaphore
 

@@ -28,6 +28,7 @@ func (a *Agent) look(ctx context.Context) error {
 		case <-t.C:
 			a.measureHost()
 			a.measureDisk()
+			a.protectMemory()
 		case <-exits:
 			ended = true
 		}
@@ -188,5 +189,6 @@ func (a *Agent) measureHost() {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.host = &vzpb.HostUsage{CpuNs: u.CPUNanos, MemoryBytes: u.MemoryBytes, NetBytes: u.NetBytes, DiskBytes: u.DiskBytes, CpuWaitNs: u.CPUWaitNanos}
+	a.host = &vzpb.HostUsage{CpuNs: u.CPUNanos, MemoryBytes: u.MemoryBytes, NetBytes: u.NetBytes, DiskBytes: u.DiskBytes, CpuWaitNs: u.CPUWaitNanos,
+		MemoryTotalBytes: u.MemoryTotal, MemoryPressure: u.MemoryPressure, DiskCapacityBps: u.DiskCapacity, NetCapacityBps: u.NetCapacity}
 }

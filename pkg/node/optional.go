@@ -65,6 +65,7 @@ type optional struct {
 	starts     inventory.StartChecker
 	room       inventory.RoomKeeper
 	prober     health.Prober
+	memory     inventory.MemoryKeeper
 }
 
 func optionalOf(rt Runtime) (o optional) {
@@ -87,6 +88,7 @@ func optionalOf(rt Runtime) (o optional) {
 	o.tasks, _ = rt.(TaskRunner)
 	o.inventory, o.prober = inventory.Of(rt), health.Of(rt)
 	o.room, _ = o.inventory.(inventory.RoomKeeper)
+	o.memory, _ = o.inventory.(inventory.MemoryKeeper)
 	o.starts, _ = o.inventory.(inventory.StartChecker)
 	return o
 }

@@ -317,7 +317,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 		}
 	}
 	a.wanted, a.discards, a.desired, a.replicaOrders = want, d.Discards, moves, replicas
-	a.directed = true
+	a.directed, a.placement.RAMGuarantee = true, int(min(max(d.RamGuarantee, 0), 100))
 	for m := range a.workers.migrations {
 		if dm, ok := moves[m.begin.Attempt.ID]; ok {
 			m.assign(dm)

@@ -137,8 +137,11 @@ func (a *assignment) push(s *stack, it item) *stack {
 	return top
 }
 
-func (r room) add(o room) room    { return room{r[0] + o[0], r[1] + o[1], r[2] + o[2]} }
-func (r room) within(o room) bool { return r[0] <= o[0] && r[1] <= o[1] && r[2] <= o[2] }
+func (r room) add(o room) room { return room{r[0] + o[0], r[1] + o[1], r[2] + o[2], r[3] + o[3]} }
+
+func (r room) within(o room) bool {
+	return r[0] <= o[0] && r[1] <= o[1] && r[2] <= o[2] && r[inUse] <= max(o[inUse], 0)
+}
 
 // totalFree sums what is free on the open nodes. Unless least is zero, it leaves out those that lack room for it.
 func (a *assignment) totalFree(least room) (sum room) {
@@ -219,10 +222,12 @@ func (a *assignment) enter(mv move, rest *stack, lifts int, failed []int32) bool
 	return false
 }
 
-// twins tells whether two goals could trade places in any plan.
+// twins tells whether two goals could trade places in any plan. No two use just the same memory, so there they need only be close.
 func (a *assignment) twins(x, y item) bool {
+	p, q := &a.need[x.i], &a.need[y.i]
 	return !x.extra() && !y.extra() && x.to == y.to && x.how == y.how && a.home[x.i] == a.home[y.i] && a.sel[x.i] == a.sel[y.i] &&
-		a.need[x.i] == a.need[y.i] && a.diskUsed(x.i) == a.diskUsed(y.i) && slices.Equal(a.member[x.i], a.member[y.i]) &&
+		slices.Equal(p.promised(), q.promised()) && max(p[inUse]-q[inUse], q[inUse]-p[inUse]) <= p[1]/16 &&
+		a.diskUsed(x.i) == a.diskUsed(y.i) && slices.Equal(a.member[x.i], a.member[y.i]) &&
 		slices.Equal(a.standbyOf(x.i), a.standbyOf(y.i))
 }
 
@@ -261,7 +266,7 @@ func (a *assignment) admits(it item, n int32, c concession) (o option, ok bool) 
 func (a *assignment) options(it item, lifts int) []option {
 	type scored struct {
 		option
-		key [6]float64
+		key [7]float64
 	}
 	var q query
 	if !a.tight {
@@ -281,7 +286,7 @@ func (a *assignment) options(it item, lifts int) []option {
 		if g, _ := a.obstacle(it, n, concession{}); g != 0 && !crowded {
 			o.harm++
 		}
-		s := scored{option: o, key: [6]float64{1: float64(o.harm), 2: float64(a.Rank[a.nodes[n].Name])}}
+		s := scored{option: o, key: [7]float64{1: float64(o.harm), 2: float64(a.Rank[a.nodes[n].Name])}}
 		if a.hasStandby(it.i, n) { // before any rank: two moves of the difference cost less than one of the whole
 			s.key[2] = math.Inf(-1)
 		}
@@ -293,7 +298,7 @@ func (a *assignment) options(it item, lifts int) []option {
 		default:
 			uneven, heat, spread := a.cost(&q, n)
 			// Rounded, since the sums depend on the order in which the model was built.
-			s.key[3], s.key[4], s.key[5] = float64(uneven), math.Round(heat/same), math.Round(spread/same)
+			s.key[3], s.key[4], s.key[5], s.key[6] = float64(uneven), math.Round(heat/same), float64(a.misses(q.sel, n)), math.Round(spread/same)
 		}
 		all = append(all, s)
 	}
@@ -369,8 +374,11 @@ func (a *assignment) inTheWay(mv move, g int32, lifts int) []int32 {
 func (a *assignment) neighbours(mv move, lifts int) (out []int32) {
 	var lack, most, sum room
 	scarce := 0
-	for r := range lack {
-		if lack[r] = a.needOn(mv.i, mv.node)[r] - a.free[mv.node][r]; lack[r] > 0 && lack[1] <= 0 || r == 1 && lack[r] > 0 {
+	for r, need := range a.needOn(mv.i, mv.node) {
+		if r == inUse && need == 0 {
+			continue
+		}
+		if lack[r] = need - a.free[mv.node][r]; lack[r] > 0 && lack[1] <= 0 || r == 1 && lack[r] > 0 {
 			scarce = r
 		}
 	}

@@ -7,8 +7,20 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// room is an amount of CPU (thousandths), memory and disk (bytes).
-type room [3]int64
+// room is an amount of promised CPU (thousandths), memory and disk (bytes), and of memory in use.
+type room [4]int64
+
+// inUse is the place of the memory in use. A node that lacks it takes nothing more, but has heat and no debt.
+const inUse = 3
+
+// promised leaves the memory in use out.
+func (r *room) promised() []int64 { return r[:inUse] }
+
+// using returns r with so many bytes of memory in use.
+func (r room) using(bytes float64) room {
+	r[inUse] = int64(min(bytes, maxNeed))
+	return r
+}
 
 const (
 	maxNeed  = 1<<50 + 1 // what a container can be promised at most, and a bit: sums of absurd records don't overflow
@@ -83,6 +95,7 @@ type core struct {
 	platOK [][]bool   // can a container go live from this platform to that one
 	coldOK [][]bool   // and cold
 	bad    [][]uint8  // selector -> node -> the reason why its rules refuse the node, 0: they don't
+	missed [][]uint8  // selector -> node -> how many of its preferences do not hold there; nil: it has none
 	domain [][]uint32 // key -> node -> domain
 
 	diskFree []int64 // by node: [Node.DiskFree], or the largest number
@@ -187,8 +200,15 @@ func (c *core) resum() {
 
 // fits tells whether container i may go from where it is to node to.
 func (c *core) fits(i, to int32) bool {
-	need, free := c.needOn(i, to), &c.free[to]
-	return need[0] <= free[0] && need[1] <= free[1] && need[2] <= free[2] && c.allowed(i, to)
+	return c.needOn(i, to).within(c.free[to]) && c.allowed(i, to)
+}
+
+// misses is how many preferences of a selector do not hold on node n.
+func (c *core) misses(sel, n int32) int32 {
+	if row := c.missed[sel]; row != nil {
+		return int32(row[n])
+	}
+	return 0
 }
 
 // allowed is fits without the room.
@@ -237,7 +257,7 @@ func (c *core) debt(i, to int32) float64 {
 	if c.bad[c.sel[i]][from] != 0 {
 		d -= c.prof.Conflict
 	}
-	for r, free := range c.free[from] {
+	for r, free := range c.free[from].promised() {
 		if free < 0 {
 			d -= c.prof.Overrun * float64(min(-free, c.needOn(i, from)[r])) / float64(max(c.limit[from][r], 1))
 		}
@@ -332,6 +352,11 @@ func (c *core) objective() Objective {
 			}
 		}
 	}
+	for i, n := range c.at {
+		if n >= 0 {
+			o.missed += c.misses(c.sel[i], n)
+		}
+	}
 	o.Spread = c.exactSpread()
 	return o
 }
@@ -380,7 +405,7 @@ func (c *core) debts() float64 {
 		}
 	}
 	for n, free := range c.free {
-		for r, f := range free {
+		for r, f := range free.promised() {
 			if f < 0 {
 				debt += c.prof.Overrun * float64(-f) / float64(max(c.limit[n][r], 1))
 			}

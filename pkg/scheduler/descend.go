@@ -76,6 +76,9 @@ func (s *search) descend() {
 	}
 }
 
+// preferenceWeight is more than any move changes the spread by.
+const preferenceWeight = 10
+
 // gain of the move beyond its price; not above 0 if the objective isn't better.
 func (s *search) gain(i, to int32) float64 {
 	o := s.valueAt(i, to)
@@ -83,6 +86,7 @@ func (s *search) gain(i, to int32) float64 {
 		return 0
 	}
 	gain := s.now.Debt - o.Debt + s.energy(s.now.Heat, s.now.Spread) - s.energy(o.Heat, o.Spread) - s.priceOn(i, to)
+	gain += preferenceWeight * float64(max(0, s.now.missed-o.missed))
 	if s.o.Target > 0 && s.now.Score() <= s.o.Target {
 		return 0
 	}
@@ -121,12 +125,18 @@ func (s *search) nearest(i int32, targets []int32, k, mean *vec) int32 {
 			y := a[d] * inv[d]
 			cost += k[d] * y * (y + 2*(load[d]-mean[d]))
 		}
+		cool := cost
 		if s.hot {
 			for d := range s.nd {
 				if h := s.prof.Dims[d].High; h > 0 && load[d]+a[d]*inv[d] > h {
 					cost += heatWeight * (over(load[d]+a[d]*inv[d], h) - over(load[d], h))
 				}
 			}
+		}
+		if missed := s.missed[s.sel[i]]; missed != nil && cost > cool {
+			cost += preferenceWeight * math.MaxUint8 // heat comes before all preferences
+		} else if missed != nil {
+			cost += preferenceWeight * float64(missed[t])
 		}
 		if len(standby) > 0 {
 			cost += s.detour(i, t)

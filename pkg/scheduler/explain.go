@@ -50,6 +50,7 @@ type Explanation struct {
 
 	bestGap   float64
 	transient bool
+	inUse     bool // Short is memory that is in use, not promised
 }
 
 // top is how many candidates an explanation names.
@@ -75,7 +76,7 @@ func (m *Model) explain(q *query) Explanation {
 		v := m.verdict(q, int32(n))
 		ex.add(v)
 		if v.why == "" {
-			b := best{node: int32(n)}
+			b := best{node: int32(n), missed: m.misses(q.sel, int32(n))}
 			b.uneven, b.heat, b.spread = m.cost(q, b.node)
 			pass = append(pass, b)
 		}
@@ -95,6 +96,7 @@ type verdict struct {
 	limit cluster.Resources
 
 	permanent bool // waiting for room or for the node does not help
+	inUse     bool // see [Explanation]
 }
 
 // verdict runs the filters: hard ones first, so that the reason given is the one that would remain if there were room.
@@ -138,6 +140,9 @@ func (m *Model) verdict(q *query, n int32) verdict {
 	for _, l := range lacks(v.short) {
 		v.why = l.what // the last one wins: disk and memory weigh more than CPU
 	}
+	if v.why == "" && lack(inUse) > 0 {
+		v.why, v.short.MemoryBytes, v.inUse = "memory in use", lack(inUse), true
+	}
 	return v
 }
 
@@ -158,7 +163,7 @@ func (e *Explanation) add(v verdict) {
 	gap := func(short, limit uint64) float64 { return float64(short) / float64(max(limit, 1)) }
 	g := max(gap(v.short.CPUMilli, v.limit.CPUMilli), gap(v.short.MemoryBytes, v.limit.MemoryBytes), gap(v.short.DiskBytes, v.limit.DiskBytes))
 	if e.Best == "" || g < e.bestGap {
-		e.Best, e.Short, e.bestGap = v.node, v.short, g
+		e.Best, e.Short, e.bestGap, e.inUse = v.node, v.short, g, v.inUse
 	}
 }
 
@@ -189,7 +194,7 @@ func (e Explanation) String() string {
 		text = strings.TrimSuffix(fmt.Sprintf("%s is the best of %d nodes; %s", e.Chosen, e.Nodes, text), "; ")
 	}
 	if e.Best != "" && e.Chosen == "" {
-		text += fmt.Sprintf("; best rejected: %s, %s short", e.Best, shortText(e.Short))
+		text += fmt.Sprintf("; best rejected: %s, %s", e.Best, e.shortfall())
 	}
 	return text
 }
@@ -208,7 +213,7 @@ func (e *RefusedError) Error() string {
 	case ex.Nodes == 0:
 		return fmt.Sprintf("node %s: unknown", e.Node)
 	case ex.Best != "":
-		return fmt.Sprintf("node %s: not enough room: %s short", e.Node, shortText(ex.Short))
+		return fmt.Sprintf("node %s: not enough room: %s", e.Node, ex.shortfall())
 	}
 	for why := range ex.Refused {
 		return fmt.Sprintf("node %s: %s", e.Node, why)
@@ -231,6 +236,13 @@ func lacks(r cluster.Resources) []lack {
 		l = append(l, lack{"memory", sizeText(r.MemoryBytes)})
 	}
 	return l
+}
+
+func (e Explanation) shortfall() string {
+	if e.inUse {
+		return shortText(e.Short) + " short, by what is in use there"
+	}
+	return shortText(e.Short) + " short"
 }
 
 func shortText(r cluster.Resources) string {

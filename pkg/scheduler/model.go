@@ -30,8 +30,9 @@ type Model struct {
 	absent   map[string][]int32 // containers whose node isn't there
 	changes  uint64
 	selector map[string]int32
-	pools    []string // by selector, as the next three
+	pools    []string // by selector, as the next five
 	checks   [][]cluster.Constraint
+	prefers  [][]cluster.Constraint
 	avoid    [][]string
 	storage  []storageRule
 	requires []cluster.Requirements
@@ -109,7 +110,7 @@ func (m *Model) Clone() *Model {
 	}
 	c.selector, c.groupIDs, c.keyIDs, c.platIDs, c.sizeIDs = maps.Clone(m.selector), maps.Clone(m.groupIDs), maps.Clone(m.keyIDs), maps.Clone(m.platIDs), maps.Clone(m.sizeIDs)
 	c.pools, c.checks, c.avoid, c.keys, c.plats = slices.Clone(m.pools), slices.Clone(m.checks), slices.Clone(m.avoid), slices.Clone(m.keys), slices.Clone(m.plats)
-	c.storage, c.requires = slices.Clone(m.storage), slices.Clone(m.requires)
+	c.storage, c.requires, c.prefers, c.missed = slices.Clone(m.storage), slices.Clone(m.requires), slices.Clone(m.prefers), clone2(m.missed)
 	c.coldOK, c.diskFree, c.shared = clone2(m.coldOK), slices.Clone(m.diskFree), slices.Clone(m.shared)
 	c.standby, c.standbyBytes = slices.Clone(m.standby), maps.Clone(m.standbyBytes)
 	c.values = make([]map[string]uint32, len(m.values))
@@ -172,6 +173,9 @@ func (m *Model) SetNode(n Node) {
 	}
 	m.limit[i] = roomOf(n.limit, maxLimit)
 	system, reserve := roomOf(n.System, maxNeed), roomOf(n.Reserve, maxNeed)
+	if m.limit[i][inUse] = maxLimit; n.Full.Memory > 0 {
+		m.limit[i], system = m.limit[i].using(cluster.MemoryCeiling*n.Full.Memory), system.using(n.Load.Memory)
+	}
 	for r := range m.free[i] {
 		m.free[i][r] = m.limit[i][r] - system[r] - reserve[r]
 	}
@@ -187,7 +191,9 @@ func (m *Model) SetNode(n Node) {
 	m.plat[i] = m.platform(n.Features)
 	m.SetDiskFree(n.Name, n.DiskFree)
 	for s := range m.bad {
-		m.bad[s][i] = m.mismatch(int32(s), &n)
+		if m.bad[s][i] = m.mismatch(int32(s), &n); m.missed[s] != nil {
+			m.missed[s][i] = failing(m.prefers[s], &n)
+		}
 	}
 	for k := range m.domain {
 		m.domain[k][i] = m.domainOf(int32(k), i)
@@ -253,7 +259,9 @@ func (m *Model) newNode(name string) int32 {
 		m.load, m.size, m.free, m.limit = append(m.load, vec{}), append(m.size, 0), append(m.free, room{}), append(m.limit, room{})
 		m.flags, m.plat, m.diskFree = append(m.flags, 0), append(m.plat, 0), append(m.diskFree, 0)
 		for s := range m.bad {
-			m.bad[s] = append(m.bad[s], 0)
+			if m.bad[s] = append(m.bad[s], 0); m.missed[s] != nil {
+				m.missed[s] = append(m.missed[s], 0)
+			}
 		}
 		for k := range m.domain {
 			m.domain[k] = append(m.domain[k], 0)
@@ -298,7 +306,7 @@ func (m *Model) SetContainer(c Container) {
 	for d, dim := range m.prof.Dims {
 		m.amount[i][d] = dim.amount(&c)
 	}
-	m.need[i], m.sel[i], m.member[i] = roomOf(c.Need, maxNeed), 0, nil
+	m.need[i], m.sel[i], m.member[i] = roomOf(c.Need, maxNeed).using(c.Load.Memory), 0, nil
 	if requires := withNetworks(c.Requires, c.Networks); !c.Rules.IsZero() || len(c.Avoid) > 0 || c.Storage != "" || !requires.IsZero() {
 		// Where it is it may stay: that is no debt.
 		avoid := slices.DeleteFunc(slices.Clone(c.Avoid), func(n string) bool { return n == c.Node })
@@ -367,21 +375,20 @@ func (m *Model) unsettle(i int32) {
 // selectorOf gives equal pools, constraints and nodes to avoid one number, so that they are compared with a node once.
 func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule, requires cluster.Requirements) int32 {
 	name := r.Pool + "\x00" + strings.Join(r.Constraints, "\x00") + "\x00\x00" + strings.Join(avoid, "\x00") + storage.key()
-	name += requirementsKey(requires)
+	name += requirementsKey(requires) + "\x04" + strings.Join(r.Prefer, "\x00")
 	if s, ok := m.selector[name]; ok {
 		return s
 	}
 	s := int32(len(m.bad))
 	m.selector[name] = s
-	var checks []cluster.Constraint
-	for _, text := range r.Constraints {
-		c, err := cluster.ParseConstraint(text)
-		if err != nil { // the store holds checked ones only; what can't be understood must not pass
-			c = cluster.Constraint{Key: "\x00"}
+	m.pools, m.checks, m.avoid = append(m.pools, r.Pool), append(m.checks, constraintsOf(r.Constraints)), append(m.avoid, avoid)
+	m.prefers, m.missed = append(m.prefers, constraintsOf(r.Prefer)), append(m.missed, nil)
+	if len(r.Prefer) > 0 {
+		m.missed[s] = make([]uint8, len(m.nodes))
+		for n := range m.nodes {
+			m.missed[s][n] = failing(m.prefers[s], &m.nodes[n])
 		}
-		checks = append(checks, c)
 	}
-	m.pools, m.checks, m.avoid = append(m.pools, r.Pool), append(m.checks, checks), append(m.avoid, avoid)
 	m.storage, m.shared, m.requires = append(m.storage, storage), append(m.shared, storage.Name != ""), append(m.requires, requires)
 	bad := make([]uint8, len(m.nodes))
 	m.bad = append(m.bad, bad)
@@ -389,6 +396,27 @@ func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule,
 		bad[n] = m.mismatch(s, &m.nodes[n])
 	}
 	return s
+}
+
+func constraintsOf(texts []string) (all []cluster.Constraint) {
+	for _, text := range texts {
+		c, err := cluster.ParseConstraint(text)
+		if err != nil { // the store holds checked ones only; what can't be understood must not pass
+			c = cluster.Constraint{Key: "\x00"}
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// failing counts the conditions that do not hold on a node.
+func failing(all []cluster.Constraint, n *Node) (count uint8) {
+	for _, c := range all {
+		if !c.Holds(n.Labels) && count < math.MaxUint8 {
+			count++
+		}
+	}
+	return count
 }
 
 // mismatch is the reason why the selector refuses the node, 0: it doesn't.
@@ -402,10 +430,8 @@ func (m *Model) mismatch(sel int32, n *Node) uint8 {
 	if n.Labels[cluster.PoolLabel] != m.pools[sel] {
 		return uint8(refusedPool)
 	}
-	for _, c := range m.checks[sel] {
-		if !c.Holds(n.Labels) {
-			return uint8(refusedConstraint)
-		}
+	if failing(m.checks[sel], n) > 0 {
+		return uint8(refusedConstraint)
 	}
 	if slices.Contains(m.avoid[sel], n.Name) {
 		return uint8(refusedReturn)

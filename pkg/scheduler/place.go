@@ -151,7 +151,7 @@ type price struct {
 }
 
 func (m *Model) query(r Request) query {
-	q := query{Request: r, need: roomOf(r.Need, math.MaxInt64), from: -1}
+	q := query{Request: r, need: roomOf(r.Need, math.MaxInt64).using(r.Load.Memory), from: -1}
 	c := Container{Need: r.Need, Load: r.Load}
 	for d, dim := range m.prof.Dims {
 		q.amount[d] = dim.amount(&c)
@@ -229,7 +229,8 @@ func (m *Model) price(q *query) {
 	}
 }
 
-// cost of the request at node n, smaller is better: how uneven its groups become first, then heat, then spread.
+// cost of the request at node n, smaller is better: how uneven its groups become first, then heat, then spread. Its
+// preferences come before the spread.
 func (m *Model) cost(q *query, n int32) (uneven int32, heat, spread float64) {
 	for _, g := range q.even {
 		uneven += m.count.get(g, m.domain[m.groups[g].key][n])
@@ -278,27 +279,28 @@ func (m *Model) choose(q *query) int32 {
 type best struct {
 	node         int32
 	uneven       int32
+	missed       int32
 	heat, spread float64
 }
 
 // scan tries every node. Most of them are known to lose after one look at their load, since heat and unevenness are never below 0.
 func (m *Model) scan(b *best, q *query) {
-	if q.Policy == Pack || len(q.even) > 0 || len(q.dims) > 3 || m.nd == maxDims {
+	if q.Policy == Pack || len(q.even) > 0 || m.missed[q.sel] != nil || len(q.dims) > 4 || m.nd == maxDims {
 		for n := range m.nodes {
 			m.try(b, q, int32(n))
 		}
 		return
 	}
-	// Unrolled for CPU, memory and disk. The last number of a vec is unused, and so 0, where there are fewer.
-	dims := append(slices.Clip(q.dims), maxDims-1, maxDims-1, maxDims-1)
-	x, y, z := dims[0]&(maxDims-1), dims[1]&(maxDims-1), dims[2]&(maxDims-1)
+	// Unrolled for CPU, memory, disk and memory in use. The last number of a vec is unused, and so 0, where there are fewer.
+	dims := append(slices.Clip(q.dims), maxDims-1, maxDims-1, maxDims-1, maxDims-1)
+	x, y, z, u := dims[0]&(maxDims-1), dims[1]&(maxDims-1), dims[2]&(maxDims-1), dims[3]&(maxDims-1)
 	limit := math.Inf(1) // of the spread, for a node without heat
 	for n, f := range m.flags {
 		if f&nodeOpen == 0 {
 			continue
 		}
 		p, load := &q.prices[m.size[n]], &m.load[n]
-		if p.base+p.slope[x]*load[x]+p.slope[y]*load[y]+p.slope[z]*load[z] > limit {
+		if p.base+p.slope[x]*load[x]+p.slope[y]*load[y]+p.slope[z]*load[z]+p.slope[u]*load[u] > limit {
 			continue
 		}
 		m.try(b, q, int32(n))
@@ -317,7 +319,7 @@ func (m *Model) try(b *best, q *query, n int32) {
 	if m.flags[n]&nodeOpen == 0 {
 		return
 	}
-	t := best{node: n}
+	t := best{node: n, missed: m.misses(q.sel, n)}
 	t.uneven, t.heat, t.spread = m.cost(q, n)
 	if (b.node < 0 || m.byCost(&t, b) < 0) && m.takes(q, n) {
 		*b = t
@@ -331,6 +333,8 @@ func (m *Model) byCost(a, b *best) int {
 		return cmp.Compare(a.uneven, b.uneven)
 	case a.heat != b.heat:
 		return cmp.Compare(a.heat, b.heat)
+	case a.missed != b.missed:
+		return cmp.Compare(a.missed, b.missed)
 	case a.spread != b.spread:
 		return cmp.Compare(a.spread, b.spread)
 	}
@@ -340,7 +344,8 @@ func (m *Model) byCost(a, b *best) int {
 // takes tells whether node n passes all filters: what [Model.verdict] explains.
 func (m *Model) takes(q *query, n int32) bool {
 	free, disk := &m.free[n], q.need.on(n, q.standby)[2]
-	return m.flags[n]&nodeOpen != 0 && q.need[0] <= max(free[0], 0) && q.need[1] <= max(free[1], 0) && disk <= max(free[2], 0) && m.bad[q.sel][n] == 0 &&
+	return m.flags[n]&nodeOpen != 0 && q.need[0] <= max(free[0], 0) && q.need[1] <= max(free[1], 0) && disk <= max(free[2], 0) &&
+		q.need[inUse] <= max(free[inUse], 0) && m.bad[q.sel][n] == 0 &&
 		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || m.compatible(q.from, n, q.Cold) && m.lands(q.sel, disk, n)) &&
 		(len(q.member) == 0 || m.rules(q.member, q.from, n) == 0)
 }

@@ -1,6 +1,10 @@
 package scheduler
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
 
 // maxDims is how many resources a profile can weigh: eight numbers are one cache line.
 const maxDims = 8
@@ -46,6 +50,8 @@ var DefaultProfile = Profile{
 			base: func(n *Node) float64 { return n.Load.Disk }, full: func(n *Node) float64 { return n.Full.Disk }},
 		{Name: "network load", Weight: 0.25, High: 0.7, amount: func(c *Container) float64 { return c.Load.Net },
 			base: func(n *Node) float64 { return n.Load.Net }, full: func(n *Node) float64 { return n.Full.Net }},
+		{Name: "memory use", Weight: 1, High: cluster.MemoryHighWater, amount: func(c *Container) float64 { return c.Load.Memory },
+			base: func(n *Node) float64 { return n.Load.Memory }, full: func(n *Node) float64 { return n.Full.Memory }},
 	},
 	Stranded: 1, Conflict: 1, Overrun: 1,
 	MinGain: 0.02,
@@ -84,6 +90,7 @@ type Objective struct {
 	// Spread is the weighted sum over resources of the standard deviation of the nodes' load.
 	Spread float64 `json:"spread"`
 	sum    bool
+	missed int32 // preferences that do not hold: they come after heat and before spread
 }
 
 // Score is the objective in one number: for a profile with Sum the score itself, else for people and for graphs.
@@ -97,7 +104,7 @@ func (o Objective) Less(p Objective) bool {
 	if o.sum {
 		return o.Score() < p.Score()-same
 	}
-	for _, d := range [...]float64{o.Debt - p.Debt, o.Heat - p.Heat, o.Spread - p.Spread} {
+	for _, d := range [...]float64{o.Debt - p.Debt, o.Heat - p.Heat, float64(o.missed - p.missed), o.Spread - p.Spread} {
 		if d < -same {
 			return true
 		}

@@ -220,7 +220,7 @@ func (a *assignment) extra() (n int) {
 // a small search only.
 func (m *Model) RoomFor(r Request, node string, keep map[string]bool) []Step {
 	const id = "@new"
-	m.SetContainer(Container{ID: id, Need: r.Need, Rules: r.Rules, Storage: r.Storage.Name, Networks: r.Networks, Requires: r.Requires, Fixed: "is new"})
+	m.SetContainer(Container{ID: id, Need: r.Need, Load: r.Load, Rules: r.Rules, Storage: r.Storage.Name, Networks: r.Networks, Requires: r.Requires, Fixed: "is new"})
 	defer m.RemoveContainer(id)
 	a := newAssignment(m, []Goal{{ID: id}}, Latitude{MakeRoom: true, Keep: keep})
 	it := item{i: m.ctIndex[id], to: -1, how: Cold, goal: m.ctIndex[id]}

@@ -75,7 +75,8 @@ func (s *search) halt() bool {
 // valueAt is the objective after container i moves to node to.
 func (s *search) valueAt(i, to int32) Objective {
 	debt, heat, spread := s.moved(i, to)
-	return Objective{Debt: s.now.Debt + debt, Heat: s.now.Heat + heat, Spread: spread, sum: s.now.sum}
+	return Objective{Debt: s.now.Debt + debt, Heat: s.now.Heat + heat, Spread: spread, sum: s.now.sum,
+		missed: s.now.missed + s.misses(s.sel[i], to) - s.misses(s.sel[i], s.at[i])}
 }
 
 // affords tells whether the budget has room for one more container away from home.
@@ -194,7 +195,7 @@ func (s *search) sick(i int32) bool {
 	if s.flags[n]&nodeLeave != 0 || s.bad[s.sel[i]][n] != 0 {
 		return true
 	}
-	for r, f := range s.free[n] {
+	for r, f := range s.free[n].promised() {
 		if f < 0 && s.need[i][r] > 0 {
 			return true
 		}
@@ -231,7 +232,7 @@ func (s *search) best(i int32) bool {
 	}
 	for _, t := range s.standbyOf(i) { // worth a less even load, but no debt and no heat
 		if t != s.at[i] && s.fits(i, t) {
-			if o := s.valueAt(i, t); o.Less(s.now) && o.Debt <= value.Debt+same && o.Heat <= value.Heat+same {
+			if o := s.valueAt(i, t); o.Less(s.now) && o.Debt <= value.Debt+same && o.Heat <= value.Heat+same && o.missed <= value.missed {
 				pick, value = t, o
 				break
 			}

@@ -14,7 +14,7 @@ const DefaultCPUOvercommit = 4.0
 // Load is what is really used: the 95th percentile over some minutes. Of a node it is what the host uses beside its containers.
 type Load struct {
 	CPU    float64 // CPUs
-	Memory float64 // bytes
+	Memory float64 // bytes. No placement takes a node beyond [cluster.MemoryCeiling] of its [Node.Full]
 	Disk   float64 // bytes read and written per second
 	Net    float64 // bytes per second, both directions
 }
@@ -147,7 +147,7 @@ func NodeOf(n cluster.Node) Node {
 
 // ContainerOf takes a container's record over.
 func ContainerOf(c cluster.Container) Container {
-	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Need(), Rules: c.Spec.Rules, Storage: c.Spec.SharedStorage(), Requires: c.Requirements()}
+	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: cluster.PlacementSettings{}.Need(c.Spec), Rules: c.Spec.Rules, Storage: c.Spec.SharedStorage(), Requires: c.Requirements()}
 	out.Networks, out.Requires.Networks = out.Requires.Networks, nil
 	out.Standby = c.Replica.Nodes()
 	switch {

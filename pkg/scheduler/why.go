@@ -14,7 +14,7 @@ func (s *search) reason(i, to int32, after Objective) string {
 		return name(from) + " is not allowed for it: " + reason(s.bad[s.sel[i]][from]).String()
 	}
 	if after.Debt < s.now.Debt-same {
-		for r, f := range s.free[from] {
+		for r, f := range s.free[from].promised() {
 			if f < 0 {
 				return fmt.Sprintf("%s has more %s reserved than it has", name(from), [...]string{"CPU", "memory", "disk"}[r])
 			}
@@ -31,6 +31,9 @@ func (s *search) reason(i, to int32, after Objective) string {
 				return fmt.Sprintf("%s of %s is at %.0f%%, above %.0f%%", dim.Name, name(from), 100*s.load[from][d], 100*dim.High)
 			}
 		}
+	}
+	if after.missed < s.now.missed {
+		return "it prefers " + name(to)
 	}
 	// The resource that it evens out most.
 	k, _ := s.slopes()

@@ -103,7 +103,7 @@ var (
 	counterKind    = newKind("counter", func(c *Counter) string { return c.Name }, same[Counter])
 	planKind       = newKind("plan", func(p *cluster.Plan) string { return p.ID }, clonePlan)
 	batchKind      = newKind("batch", func(b *cluster.Batch) string { return b.ID }, cloneBatch)
-	settingKind    = newKind("setting", func(s *cluster.Setting) string { return s.Name }, same[cluster.Setting])
+	settingKind    = newKind("setting", func(s *cluster.Setting) string { return s.Name }, cloneSetting)
 
 	networkKind     = newKind("network", func(n *cluster.NetworkDef) string { return n.Name }, cluster.NetworkDef.Clone)
 	maintenanceKind = newKind("maintenance", func(j *cluster.Maintenance) string { return j.ID }, cluster.Maintenance.Clone)
@@ -163,6 +163,13 @@ func cloneValue[T any](p *T) *T {
 	return new(*p)
 }
 
+func cloneSetting(s cluster.Setting) cluster.Setting {
+	if s.Placement = cloneValue(s.Placement); s.Placement != nil {
+		s.Placement.Relax = slices.Clone(s.Placement.Relax)
+	}
+	return s
+}
+
 func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Net = c.Spec.Net.Clone()
 	c.Spec.Init, c.Spec.Tags = slices.Clone(c.Spec.Init), slices.Clone(c.Spec.Tags)
@@ -175,7 +182,7 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	}
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()
-	c.Failover.Tried = slices.Clone(c.Failover.Tried)
+	c.Failover.Tried, c.Failover.Relaxed = slices.Clone(c.Failover.Tried), slices.Clone(c.Failover.Relaxed)
 	c.Kept, c.Given = slices.Clone(c.Kept), slices.Clone(c.Given)
 	c.Snapshots = slices.Clone(c.Snapshots)
 	for i := range c.Snapshots {

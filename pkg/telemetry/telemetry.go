@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 
+	"github.com/vzcluster/vzcluster/internal/standing"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -54,6 +55,7 @@ func (e *Exporter) Closed(m cluster.Migration) {
 // Run serves the metrics until ctx ends, and then sends the traces that are left. Nothing that goes wrong here ends a master.
 func (e *Exporter) Run(ctx context.Context) {
 	if e.lis != nil {
+		e.metrics.registry.MustRegister(outlooks{func() []cluster.NodeOutlook { return standing.Read(ctx) }})
 		slog.Info("metrics", "listen", e.lis.Addr())
 		if err := serve(ctx, e.lis, e.metrics.handler()); err != nil {
 			slog.Error("no more metrics until the next start", "err", err)

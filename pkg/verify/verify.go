@@ -46,6 +46,8 @@ type Snapshot struct {
 	HA          *cluster.HAStatus // nil: not known
 
 	Replicas map[string]*cluster.ReplicaStatus // by CTID
+
+	nodeAt map[string]int // in Nodes; see node
 }
 
 // Node is a node's record with what was last heard of it.
@@ -97,8 +99,14 @@ func Check(s Snapshot) []cluster.Finding {
 
 // node returns a node by name.
 func (s *Snapshot) node(name string) (Node, bool) {
-	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == name })
-	if i < 0 {
+	if s.nodeAt == nil {
+		s.nodeAt = make(map[string]int, len(s.Nodes))
+		for i := range s.Nodes {
+			s.nodeAt[s.Nodes[i].Name] = i
+		}
+	}
+	i, ok := s.nodeAt[name]
+	if !ok {
 		return Node{}, false
 	}
 	return s.Nodes[i], true

@@ -1362,6 +1362,7 @@ type NodeResponse struct {
 	LiveJson      []byte                 `protobuf:"bytes,2,opt,name=live_json,json=liveJson,proto3" json:"live_json,omitempty"`             // cluster.NodeLive: from the leader's memory; empty if not connected
 	GossipJson    []byte                 `protobuf:"bytes,3,opt,name=gossip_json,json=gossipJson,proto3" json:"gossip_json,omitempty"`       // cluster.Gossip: what the other members say of it; empty if this master takes no part in the gossip
 	ExchangeJson  []byte                 `protobuf:"bytes,4,opt,name=exchange_json,json=exchangeJson,proto3" json:"exchange_json,omitempty"` // cluster.Exchange; only from ListNodes
+	Warnings      []string               `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`                             // about the change that this answers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1420,6 +1421,13 @@ func (x *NodeResponse) GetGossipJson() []byte {
 func (x *NodeResponse) GetExchangeJson() []byte {
 	if x != nil {
 		return x.ExchangeJson
+	}
+	return nil
+}
+
+func (x *NodeResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -5366,6 +5374,154 @@ func (x *PlanResponse) GetJson() []byte {
 	return nil
 }
 
+type GetPlacementRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPlacementRequest) Reset() {
+	*x = GetPlacementRequest{}
+	mi := &file_cluster_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPlacementRequest) ProtoMessage() {}
+
+func (x *GetPlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPlacementRequest.ProtoReflect.Descriptor instead.
+func (*GetPlacementRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{94}
+}
+
+type SetPlacementRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	SettingsJson  []byte                 `protobuf:"bytes,2,opt,name=settings_json,json=settingsJson,proto3" json:"settings_json,omitempty"` // cluster.PlacementSettings
+	Fields        []string               `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`                                 // those to take
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetPlacementRequest) Reset() {
+	*x = SetPlacementRequest{}
+	mi := &file_cluster_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetPlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetPlacementRequest) ProtoMessage() {}
+
+func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
+func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *SetPlacementRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *SetPlacementRequest) GetSettingsJson() []byte {
+	if x != nil {
+		return x.SettingsJson
+	}
+	return nil
+}
+
+func (x *SetPlacementRequest) GetFields() []string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
+type PlacementResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"` // cluster.PlacementStatus
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementResponse) Reset() {
+	*x = PlacementResponse{}
+	mi := &file_cluster_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementResponse) ProtoMessage() {}
+
+func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
+func (*PlacementResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *PlacementResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *PlacementResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type SetRebalanceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
@@ -5377,7 +5533,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[94]
+	mi := &file_cluster_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5545,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[94]
+	mi := &file_cluster_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5558,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{94}
+	return file_cluster_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -5435,7 +5591,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[95]
+	mi := &file_cluster_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5447,7 +5603,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[95]
+	mi := &file_cluster_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5460,7 +5616,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{95}
+	return file_cluster_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -5479,7 +5635,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[96]
+	mi := &file_cluster_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5491,7 +5647,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[96]
+	mi := &file_cluster_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5504,7 +5660,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{96}
+	return file_cluster_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -5525,7 +5681,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[97]
+	mi := &file_cluster_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5537,7 +5693,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[97]
+	mi := &file_cluster_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5550,7 +5706,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{97}
+	return file_cluster_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -5583,7 +5739,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[98]
+	mi := &file_cluster_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5595,7 +5751,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[98]
+	mi := &file_cluster_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5608,7 +5764,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{98}
+	return file_cluster_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DumpRequest) GetRevision() uint32 {
@@ -5627,7 +5783,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[99]
+	mi := &file_cluster_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5639,7 +5795,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[99]
+	mi := &file_cluster_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5652,7 +5808,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{99}
+	return file_cluster_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -5673,7 +5829,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[101]
+	mi := &file_cluster_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5685,7 +5841,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[101]
+	mi := &file_cluster_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5736,7 +5892,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[102]
+	mi := &file_cluster_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5748,7 +5904,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[102]
+	mi := &file_cluster_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5816,7 +5972,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[103]
+	mi := &file_cluster_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5828,7 +5984,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[103]
+	mi := &file_cluster_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5946,13 +6102,14 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04page\x18\x02 \x01(\v2\v.vz.v1.PageR\x04page\"f\n" +
 	"\x11ListNodesResponse\x12)\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x13.vz.v1.NodeResponseR\x05nodes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x85\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa1\x01\n" +
 	"\fNodeResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1b\n" +
 	"\tlive_json\x18\x02 \x01(\fR\bliveJson\x12\x1f\n" +
 	"\vgossip_json\x18\x03 \x01(\fR\n" +
 	"gossipJson\x12#\n" +
-	"\rexchange_json\x18\x04 \x01(\fR\fexchangeJson\"n\n" +
+	"\rexchange_json\x18\x04 \x01(\fR\fexchangeJson\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"n\n" +
 	"\x11CordonNodeRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -6227,7 +6384,15 @@ const file_cluster_proto_rawDesc = "" +
 	"\tmax_moves\x18\x03 \x01(\rR\bmaxMoves\x12\x19\n" +
 	"\bmin_gain\x18\x04 \x01(\x01R\aminGain\"\"\n" +
 	"\fPlanResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"i\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\x15\n" +
+	"\x13GetPlacementRequest\"i\n" +
+	"\x13SetPlacementRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12#\n" +
+	"\rsettings_json\x18\x02 \x01(\fR\fsettingsJson\x12\x16\n" +
+	"\x06fields\x18\x03 \x03(\tR\x06fields\"C\n" +
+	"\x11PlacementResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"i\n" +
 	"\x13SetRebalanceRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12#\n" +
 	"\rsettings_json\x18\x02 \x01(\fR\fsettingsJson\x12\x16\n" +
@@ -6243,7 +6408,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xbbk\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x8em\n" +
 	"\aCluster\x12C\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\f\xea\xe0\x18\b\b\x01\x10\x010\x01`\x01\x12J\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\n" +
@@ -6408,7 +6573,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\"\x19create several containers\x12]\n" +
 	"\x10ExplainPlacement\x12\x1e.vz.v1.ExplainPlacementRequest\x1a\x1f.vz.v1.ExplainPlacementResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12a\n" +
 	"\tRebalance\x12\x17.vz.v1.RebalanceRequest\x1a\x13.vz.v1.PlanResponse\"&\xea\xe0\x18\x0f\b\x020\x02B\tmax_moves\xf2\xe0\x18\x0f\b\a\x10f\"\trebalance\x12\x82\x01\n" +
-	"\x10ProposeRebalance\x12\x17.vz.v1.RebalanceRequest\x1a\x13.vz.v1.PlanResponse\"@\xea\xe0\x18\x0f\b\x020\x02B\tmax_moves\xf2\xe0\x18)\b\a\x10f\x1a\aapprove\"\x1apropose a rebalancing plan\x12\x85\x01\n" +
+	"\x10ProposeRebalance\x12\x17.vz.v1.RebalanceRequest\x1a\x13.vz.v1.PlanResponse\"@\xea\xe0\x18\x0f\b\x020\x02B\tmax_moves\xf2\xe0\x18)\b\a\x10f\x1a\aapprove\"\x1apropose a rebalancing plan\x12N\n" +
+	"\fGetPlacement\x12\x1a.vz.v1.GetPlacementRequest\x1a\x18.vz.v1.PlacementResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12\x80\x01\n" +
+	"\fSetPlacement\x12\x1a.vz.v1.SetPlacementRequest\x1a\x18.vz.v1.PlacementResponse\":\xea\xe0\x18\f\b\x030\x02B\x06fields\xf2\xe0\x18&\b\x06\x10\x01\" change the settings of placement\x12\x85\x01\n" +
 	"\fSetRebalance\x12\x1a.vz.v1.SetRebalanceRequest\x1a\x1e.vz.v1.RebalanceStatusResponse\"9\xea\xe0\x18\f\b\x030\x02B\x06fields\xf2\xe0\x18%\b\x06\x10\x01\"\x1fchange the rebalancing settings\x12Z\n" +
 	"\x0fRebalanceStatus\x12\x1d.vz.v1.RebalanceStatusRequest\x1a\x1e.vz.v1.RebalanceStatusResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12~\n" +
 	"\vControlPlan\x12\x19.vz.v1.ControlPlanRequest\x1a\x13.vz.v1.PlanResponse\"?\xea\xe0\x18\x10\b\x020\x02:\x02idB\x06action\xf2\xe0\x18'\b\a\x10f\x1a\aapprove\"\x18approve or stop the plan\x12;\n" +
@@ -6426,7 +6593,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 106)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
 var file_cluster_proto_goTypes = []any{
 	(*Page)(nil),                         // 0: vz.v1.Page
 	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
@@ -6522,135 +6689,138 @@ var file_cluster_proto_goTypes = []any{
 	(*ExplainPlacementResponse)(nil),     // 91: vz.v1.ExplainPlacementResponse
 	(*RebalanceRequest)(nil),             // 92: vz.v1.RebalanceRequest
 	(*PlanResponse)(nil),                 // 93: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 94: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 95: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 96: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 97: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 98: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 99: vz.v1.DumpResponse
-	nil,                                  // 100: vz.v1.CreateBatchResponse.NodesEntry
-	(*ImportTemplateRequest_Header)(nil), // 101: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 102: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 103: vz.v1.ExecRequest.Resize
-	nil,                                  // 104: vz.v1.MigrateRequest.AssumeEntry
-	nil,                                  // 105: vz.v1.LabelNodeRequest.SetEntry
-	(*RepositoryRequest)(nil),            // 106: vz.v1.RepositoryRequest
-	(*Progress)(nil),                     // 107: vz.v1.Progress
-	(*CreateNetworkRequest)(nil),         // 108: vz.v1.CreateNetworkRequest
-	(*ListNetworksRequest)(nil),          // 109: vz.v1.ListNetworksRequest
-	(*SetNetworkRequest)(nil),            // 110: vz.v1.SetNetworkRequest
-	(*RemoveNetworkRequest)(nil),         // 111: vz.v1.RemoveNetworkRequest
-	(*AddForwardRequest)(nil),            // 112: vz.v1.AddForwardRequest
-	(*ListForwardsRequest)(nil),          // 113: vz.v1.ListForwardsRequest
-	(*RemoveForwardRequest)(nil),         // 114: vz.v1.RemoveForwardRequest
-	(*EvacuateRequest)(nil),              // 115: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 116: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 117: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 118: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 119: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 120: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 121: vz.v1.ControlRollingRequest
-	(*TaskRequest)(nil),                  // 122: vz.v1.TaskRequest
-	(*ContainerSnapshotRequest)(nil),     // 123: vz.v1.ContainerSnapshotRequest
-	(*BackupPolicyRequest)(nil),          // 124: vz.v1.BackupPolicyRequest
-	(*ListBackupPoliciesRequest)(nil),    // 125: vz.v1.ListBackupPoliciesRequest
-	(*BackupQuery)(nil),                  // 126: vz.v1.BackupQuery
-	(*RestoreStoredRequest)(nil),         // 127: vz.v1.RestoreStoredRequest
-	(*PlanRecoveryRequest)(nil),          // 128: vz.v1.PlanRecoveryRequest
-	(*RecoverNodeRequest)(nil),           // 129: vz.v1.RecoverNodeRequest
-	(*SetNotifyTargetRequest)(nil),       // 130: vz.v1.SetNotifyTargetRequest
-	(*RemoveNotifyTargetRequest)(nil),    // 131: vz.v1.RemoveNotifyTargetRequest
-	(*TestNotifyTargetRequest)(nil),      // 132: vz.v1.TestNotifyTargetRequest
-	(*ListNotifyTargetsRequest)(nil),     // 133: vz.v1.ListNotifyTargetsRequest
-	(*WatchTaskRequest)(nil),             // 134: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 135: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 136: vz.v1.CloneRequest
-	(*FailoverRequest)(nil),              // 137: vz.v1.FailoverRequest
-	(*ListCopiesRequest)(nil),            // 138: vz.v1.ListCopiesRequest
-	(*AdoptRequest)(nil),                 // 139: vz.v1.AdoptRequest
-	(*DropKeptRequest)(nil),              // 140: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),     // 141: vz.v1.PrepareEvacuationRequest
-	(*AddUserRequest)(nil),               // 142: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 143: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 144: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 145: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 146: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 147: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 148: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 149: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 150: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 151: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 152: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 153: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 154: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 155: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 156: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 157: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 158: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 159: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 160: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 161: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 162: vz.v1.RollingResponse
-	(*BackupPoliciesResponse)(nil),       // 163: vz.v1.BackupPoliciesResponse
-	(*ListBackupsResponse)(nil),          // 164: vz.v1.ListBackupsResponse
-	(*BackupResponse)(nil),               // 165: vz.v1.BackupResponse
-	(*PlanRecoveryResponse)(nil),         // 166: vz.v1.PlanRecoveryResponse
-	(*NotifyTargetsResponse)(nil),        // 167: vz.v1.NotifyTargetsResponse
-	(*TaskStatus)(nil),                   // 168: vz.v1.TaskStatus
-	(*ListCopiesResponse)(nil),           // 169: vz.v1.ListCopiesResponse
-	(*PrepareEvacuationResponse)(nil),    // 170: vz.v1.PrepareEvacuationResponse
-	(*UserResponse)(nil),                 // 171: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 172: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 173: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 174: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 175: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 176: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 177: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 178: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 179: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 180: vz.v1.GetUsageHistoryResponse
+	(*GetPlacementRequest)(nil),          // 94: vz.v1.GetPlacementRequest
+	(*SetPlacementRequest)(nil),          // 95: vz.v1.SetPlacementRequest
+	(*PlacementResponse)(nil),            // 96: vz.v1.PlacementResponse
+	(*SetRebalanceRequest)(nil),          // 97: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 98: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 99: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 100: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 101: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 102: vz.v1.DumpResponse
+	nil,                                  // 103: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 104: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 105: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 106: vz.v1.ExecRequest.Resize
+	nil,                                  // 107: vz.v1.MigrateRequest.AssumeEntry
+	nil,                                  // 108: vz.v1.LabelNodeRequest.SetEntry
+	(*RepositoryRequest)(nil),            // 109: vz.v1.RepositoryRequest
+	(*Progress)(nil),                     // 110: vz.v1.Progress
+	(*CreateNetworkRequest)(nil),         // 111: vz.v1.CreateNetworkRequest
+	(*ListNetworksRequest)(nil),          // 112: vz.v1.ListNetworksRequest
+	(*SetNetworkRequest)(nil),            // 113: vz.v1.SetNetworkRequest
+	(*RemoveNetworkRequest)(nil),         // 114: vz.v1.RemoveNetworkRequest
+	(*AddForwardRequest)(nil),            // 115: vz.v1.AddForwardRequest
+	(*ListForwardsRequest)(nil),          // 116: vz.v1.ListForwardsRequest
+	(*RemoveForwardRequest)(nil),         // 117: vz.v1.RemoveForwardRequest
+	(*EvacuateRequest)(nil),              // 118: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 119: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 120: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 121: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 122: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 123: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 124: vz.v1.ControlRollingRequest
+	(*TaskRequest)(nil),                  // 125: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),     // 126: vz.v1.ContainerSnapshotRequest
+	(*BackupPolicyRequest)(nil),          // 127: vz.v1.BackupPolicyRequest
+	(*ListBackupPoliciesRequest)(nil),    // 128: vz.v1.ListBackupPoliciesRequest
+	(*BackupQuery)(nil),                  // 129: vz.v1.BackupQuery
+	(*RestoreStoredRequest)(nil),         // 130: vz.v1.RestoreStoredRequest
+	(*PlanRecoveryRequest)(nil),          // 131: vz.v1.PlanRecoveryRequest
+	(*RecoverNodeRequest)(nil),           // 132: vz.v1.RecoverNodeRequest
+	(*SetNotifyTargetRequest)(nil),       // 133: vz.v1.SetNotifyTargetRequest
+	(*RemoveNotifyTargetRequest)(nil),    // 134: vz.v1.RemoveNotifyTargetRequest
+	(*TestNotifyTargetRequest)(nil),      // 135: vz.v1.TestNotifyTargetRequest
+	(*ListNotifyTargetsRequest)(nil),     // 136: vz.v1.ListNotifyTargetsRequest
+	(*WatchTaskRequest)(nil),             // 137: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 138: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 139: vz.v1.CloneRequest
+	(*FailoverRequest)(nil),              // 140: vz.v1.FailoverRequest
+	(*ListCopiesRequest)(nil),            // 141: vz.v1.ListCopiesRequest
+	(*AdoptRequest)(nil),                 // 142: vz.v1.AdoptRequest
+	(*DropKeptRequest)(nil),              // 143: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 144: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 145: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 146: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 147: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 148: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 149: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 150: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 151: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 152: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 153: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 154: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 155: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 156: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 157: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 158: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 159: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 160: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 161: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 162: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 163: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 164: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 165: vz.v1.RollingResponse
+	(*BackupPoliciesResponse)(nil),       // 166: vz.v1.BackupPoliciesResponse
+	(*ListBackupsResponse)(nil),          // 167: vz.v1.ListBackupsResponse
+	(*BackupResponse)(nil),               // 168: vz.v1.BackupResponse
+	(*PlanRecoveryResponse)(nil),         // 169: vz.v1.PlanRecoveryResponse
+	(*NotifyTargetsResponse)(nil),        // 170: vz.v1.NotifyTargetsResponse
+	(*TaskStatus)(nil),                   // 171: vz.v1.TaskStatus
+	(*ListCopiesResponse)(nil),           // 172: vz.v1.ListCopiesResponse
+	(*PrepareEvacuationResponse)(nil),    // 173: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 174: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 175: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 176: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 177: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 178: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 179: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 180: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 181: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 182: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 183: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
 	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
-	100, // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	103, // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
 	40,  // 3: vz.v1.RunBatchRequest.stop:type_name -> vz.v1.ContainerOpRequest
 	49,  // 4: vz.v1.RunBatchRequest.migrate:type_name -> vz.v1.MigrateRequest
-	106, // 5: vz.v1.RunBatchRequest.backup:type_name -> vz.v1.RepositoryRequest
+	109, // 5: vz.v1.RunBatchRequest.backup:type_name -> vz.v1.RepositoryRequest
 	0,   // 6: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
 	25,  // 7: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
 	29,  // 8: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	101, // 9: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	104, // 9: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
 	0,   // 10: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
 	34,  // 11: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
 	39,  // 12: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
-	102, // 13: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	103, // 14: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	104, // 15: vz.v1.MigrateRequest.assume:type_name -> vz.v1.MigrateRequest.AssumeEntry
-	107, // 16: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	105, // 13: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	106, // 14: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	107, // 15: vz.v1.MigrateRequest.assume:type_name -> vz.v1.MigrateRequest.AssumeEntry
+	110, // 16: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
 	0,   // 17: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
 	50,  // 18: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	105, // 19: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	103, // 20: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	108, // 19: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	106, // 20: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
 	21,  // 21: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
 	23,  // 22: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
 	26,  // 23: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	108, // 24: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
-	109, // 25: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
-	110, // 26: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
-	111, // 27: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
-	112, // 28: vz.v1.Cluster.AddForward:input_type -> vz.v1.AddForwardRequest
-	113, // 29: vz.v1.Cluster.ListForwards:input_type -> vz.v1.ListForwardsRequest
-	114, // 30: vz.v1.Cluster.RemoveForward:input_type -> vz.v1.RemoveForwardRequest
-	115, // 31: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	115, // 32: vz.v1.Cluster.RehearseEvacuation:input_type -> vz.v1.EvacuateRequest
-	116, // 33: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	117, // 34: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	118, // 35: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	119, // 36: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	119, // 37: vz.v1.Cluster.PlanRolling:input_type -> vz.v1.StartRollingRequest
-	120, // 38: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	121, // 39: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	111, // 24: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
+	112, // 25: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
+	113, // 26: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
+	114, // 27: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
+	115, // 28: vz.v1.Cluster.AddForward:input_type -> vz.v1.AddForwardRequest
+	116, // 29: vz.v1.Cluster.ListForwards:input_type -> vz.v1.ListForwardsRequest
+	117, // 30: vz.v1.Cluster.RemoveForward:input_type -> vz.v1.RemoveForwardRequest
+	118, // 31: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	118, // 32: vz.v1.Cluster.RehearseEvacuation:input_type -> vz.v1.EvacuateRequest
+	119, // 33: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	120, // 34: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	121, // 35: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	122, // 36: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	122, // 37: vz.v1.Cluster.PlanRolling:input_type -> vz.v1.StartRollingRequest
+	123, // 38: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	124, // 39: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
 	27,  // 40: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
 	32,  // 41: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
 	30,  // 42: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
@@ -6663,30 +6833,30 @@ var file_cluster_proto_depIdxs = []int32{
 	40,  // 49: vz.v1.Cluster.RestartContainer:input_type -> vz.v1.ContainerOpRequest
 	40,  // 50: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
 	43,  // 51: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	122, // 52: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
-	123, // 53: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	123, // 54: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	123, // 55: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	125, // 52: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
+	126, // 53: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	126, // 54: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	126, // 55: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
 	41,  // 56: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
 	42,  // 57: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
-	106, // 58: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	106, // 59: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	124, // 60: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
-	125, // 61: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
-	126, // 62: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
-	126, // 63: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
-	127, // 64: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
-	128, // 65: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
-	129, // 66: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
-	130, // 67: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
-	131, // 68: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
-	132, // 69: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
-	133, // 70: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
-	122, // 71: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	134, // 72: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	122, // 73: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	135, // 74: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	136, // 75: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	109, // 58: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	109, // 59: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	127, // 60: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
+	128, // 61: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
+	129, // 62: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
+	129, // 63: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
+	130, // 64: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
+	131, // 65: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
+	132, // 66: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
+	133, // 67: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
+	134, // 68: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
+	135, // 69: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
+	136, // 70: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
+	125, // 71: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	137, // 72: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	125, // 73: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	138, // 74: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	139, // 75: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
 	45,  // 76: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
 	47,  // 77: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
 	49,  // 78: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
@@ -6712,26 +6882,26 @@ var file_cluster_proto_depIdxs = []int32{
 	61,  // 98: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
 	63,  // 99: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
 	65,  // 100: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	137, // 101: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
-	138, // 102: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
-	139, // 103: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
-	140, // 104: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
-	141, // 105: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	140, // 101: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
+	141, // 102: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
+	142, // 103: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
+	143, // 104: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	144, // 105: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
 	86,  // 106: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
 	87,  // 107: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
 	67,  // 108: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	142, // 109: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	143, // 110: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	144, // 111: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	145, // 112: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	146, // 113: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	147, // 114: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	148, // 115: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	149, // 116: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	150, // 117: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	151, // 118: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	152, // 119: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	152, // 120: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	145, // 109: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	146, // 110: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	147, // 111: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	148, // 112: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	149, // 113: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	150, // 114: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	151, // 115: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	152, // 116: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	153, // 117: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	154, // 118: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	155, // 119: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	155, // 120: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
 	69,  // 121: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
 	71,  // 122: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
 	73,  // 123: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
@@ -6741,143 +6911,147 @@ var file_cluster_proto_depIdxs = []int32{
 	80,  // 127: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
 	81,  // 128: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
 	83,  // 129: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	153, // 130: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	154, // 131: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	154, // 132: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	156, // 130: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	157, // 131: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	157, // 132: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
 	84,  // 133: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
 	89,  // 134: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
 	33,  // 135: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
 	90,  // 136: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
 	92,  // 137: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
 	92,  // 138: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	94,  // 139: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	95,  // 140: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	97,  // 141: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	98,  // 142: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	22,  // 143: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	24,  // 144: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	25,  // 145: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	155, // 146: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	156, // 147: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	155, // 148: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	157, // 149: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	158, // 150: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	159, // 151: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	160, // 152: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	161, // 153: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	161, // 154: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	161, // 155: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	161, // 156: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	161, // 157: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	162, // 158: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	162, // 159: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
-	162, // 160: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	162, // 161: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	28,  // 162: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	29,  // 163: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	31,  // 164: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	34,  // 165: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 166: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	34,  // 167: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 168: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 169: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 170: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 171: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 172: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	44,  // 173: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	34,  // 174: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 175: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 176: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 177: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 178: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 179: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 180: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	34,  // 181: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	163, // 182: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	163, // 183: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	164, // 184: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	165, // 185: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	34,  // 186: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	166, // 187: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
-	9,   // 188: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
-	167, // 189: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	167, // 190: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	167, // 191: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	167, // 192: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	34,  // 193: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	168, // 194: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	168, // 195: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	34,  // 196: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	168, // 197: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	46,  // 198: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	48,  // 199: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	50,  // 200: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	50,  // 201: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	52,  // 202: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	50,  // 203: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 204: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 205: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 206: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 207: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
-	9,   // 208: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
-	12,  // 209: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 210: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	15,  // 211: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 212: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	18,  // 213: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	18,  // 214: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	20,  // 215: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	55,  // 216: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	57,  // 217: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	59,  // 218: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	59,  // 219: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	62,  // 220: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	64,  // 221: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	66,  // 222: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	34,  // 223: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	169, // 224: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
-	34,  // 225: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 226: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	170, // 227: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	88,  // 228: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	88,  // 229: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	68,  // 230: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	171, // 231: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	171, // 232: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	171, // 233: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	172, // 234: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	173, // 235: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	174, // 236: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	175, // 237: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	176, // 238: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	174, // 239: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	177, // 240: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	178, // 241: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	178, // 242: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	70,  // 243: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	72,  // 244: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	74,  // 245: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	76,  // 246: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	78,  // 247: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 248: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 249: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	82,  // 250: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	82,  // 251: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	179, // 252: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	180, // 253: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	180, // 254: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	85,  // 255: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	25,  // 256: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	36,  // 257: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	91,  // 258: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	93,  // 259: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	93,  // 260: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	96,  // 261: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	96,  // 262: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 263: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	99,  // 264: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	143, // [143:265] is the sub-list for method output_type
-	21,  // [21:143] is the sub-list for method input_type
+	94,  // 139: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
+	95,  // 140: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
+	97,  // 141: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	98,  // 142: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	100, // 143: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	101, // 144: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	22,  // 145: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	24,  // 146: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	25,  // 147: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	158, // 148: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	159, // 149: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	158, // 150: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	160, // 151: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	161, // 152: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	162, // 153: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	163, // 154: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	164, // 155: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	164, // 156: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	164, // 157: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	164, // 158: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	164, // 159: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	165, // 160: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	165, // 161: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
+	165, // 162: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	165, // 163: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	28,  // 164: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	29,  // 165: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	31,  // 166: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	34,  // 167: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 168: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	34,  // 169: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 170: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 171: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 172: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 173: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 174: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	44,  // 175: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	34,  // 176: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 177: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 178: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 179: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 180: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 181: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 182: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	34,  // 183: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	166, // 184: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	166, // 185: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	167, // 186: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	168, // 187: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	34,  // 188: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	169, // 189: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	9,   // 190: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
+	170, // 191: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	170, // 192: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	170, // 193: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	170, // 194: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	34,  // 195: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	171, // 196: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	171, // 197: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	34,  // 198: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	171, // 199: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	46,  // 200: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	48,  // 201: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	50,  // 202: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	50,  // 203: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	52,  // 204: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	50,  // 205: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 206: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 207: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 208: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 209: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
+	9,   // 210: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
+	12,  // 211: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 212: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	15,  // 213: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 214: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	18,  // 215: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	18,  // 216: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	20,  // 217: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	55,  // 218: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	57,  // 219: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	59,  // 220: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	59,  // 221: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	62,  // 222: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	64,  // 223: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	66,  // 224: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	34,  // 225: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	172, // 226: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
+	34,  // 227: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 228: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	173, // 229: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	88,  // 230: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	88,  // 231: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	68,  // 232: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	174, // 233: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	174, // 234: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	174, // 235: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	175, // 236: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	176, // 237: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	177, // 238: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	178, // 239: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	179, // 240: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	177, // 241: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	180, // 242: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	181, // 243: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	181, // 244: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	70,  // 245: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	72,  // 246: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	74,  // 247: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	76,  // 248: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	78,  // 249: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 250: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 251: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	82,  // 252: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	82,  // 253: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	182, // 254: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	183, // 255: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	183, // 256: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	85,  // 257: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	25,  // 258: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	36,  // 259: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	91,  // 260: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	93,  // 261: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	93,  // 262: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	96,  // 263: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
+	96,  // 264: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
+	99,  // 265: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	99,  // 266: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 267: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	102, // 268: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	145, // [145:269] is the sub-list for method output_type
+	21,  // [21:145] is the sub-list for method input_type
 	21,  // [21:21] is the sub-list for extension type_name
 	21,  // [21:21] is the sub-list for extension extendee
 	0,   // [0:21] is the sub-list for field type_name
@@ -6921,7 +7095,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   106,
+			NumMessages:   109,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

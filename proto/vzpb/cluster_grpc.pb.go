@@ -146,6 +146,8 @@ const (
 	Cluster_ExplainPlacement_FullMethodName         = "/vz.v1.Cluster/ExplainPlacement"
 	Cluster_Rebalance_FullMethodName                = "/vz.v1.Cluster/Rebalance"
 	Cluster_ProposeRebalance_FullMethodName         = "/vz.v1.Cluster/ProposeRebalance"
+	Cluster_GetPlacement_FullMethodName             = "/vz.v1.Cluster/GetPlacement"
+	Cluster_SetPlacement_FullMethodName             = "/vz.v1.Cluster/SetPlacement"
 	Cluster_SetRebalance_FullMethodName             = "/vz.v1.Cluster/SetRebalance"
 	Cluster_RebalanceStatus_FullMethodName          = "/vz.v1.Cluster/RebalanceStatus"
 	Cluster_ControlPlan_FullMethodName              = "/vz.v1.Cluster/ControlPlan"
@@ -368,6 +370,10 @@ type ClusterClient interface {
 	Rebalance(ctx context.Context, in *RebalanceRequest, opts ...grpc.CallOption) (*PlanResponse, error)
 	// ProposeRebalance is Rebalance, but the stored plan waits for approval. Its request has no action, so it sets no job going.
 	ProposeRebalance(ctx context.Context, in *RebalanceRequest, opts ...grpc.CallOption) (*PlanResponse, error)
+	// GetPlacement tells the settings of placement, and whether each node could be emptied or lost.
+	GetPlacement(ctx context.Context, in *GetPlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error)
+	// SetPlacement changes those settings.
+	SetPlacement(ctx context.Context, in *SetPlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error)
 	// SetRebalance changes how the cluster balances itself.
 	SetRebalance(ctx context.Context, in *SetRebalanceRequest, opts ...grpc.CallOption) (*RebalanceStatusResponse, error)
 	RebalanceStatus(ctx context.Context, in *RebalanceStatusRequest, opts ...grpc.CallOption) (*RebalanceStatusResponse, error)
@@ -1646,6 +1652,26 @@ func (c *clusterClient) ProposeRebalance(ctx context.Context, in *RebalanceReque
 	return out, nil
 }
 
+func (c *clusterClient) GetPlacement(ctx context.Context, in *GetPlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlacementResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetPlacement(ctx context.Context, in *SetPlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlacementResponse)
+	err := c.cc.Invoke(ctx, Cluster_SetPlacement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) SetRebalance(ctx context.Context, in *SetRebalanceRequest, opts ...grpc.CallOption) (*RebalanceStatusResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RebalanceStatusResponse)
@@ -1911,6 +1937,10 @@ type ClusterServer interface {
 	Rebalance(context.Context, *RebalanceRequest) (*PlanResponse, error)
 	// ProposeRebalance is Rebalance, but the stored plan waits for approval. Its request has no action, so it sets no job going.
 	ProposeRebalance(context.Context, *RebalanceRequest) (*PlanResponse, error)
+	// GetPlacement tells the settings of placement, and whether each node could be emptied or lost.
+	GetPlacement(context.Context, *GetPlacementRequest) (*PlacementResponse, error)
+	// SetPlacement changes those settings.
+	SetPlacement(context.Context, *SetPlacementRequest) (*PlacementResponse, error)
 	// SetRebalance changes how the cluster balances itself.
 	SetRebalance(context.Context, *SetRebalanceRequest) (*RebalanceStatusResponse, error)
 	RebalanceStatus(context.Context, *RebalanceStatusRequest) (*RebalanceStatusResponse, error)
@@ -2281,6 +2311,12 @@ func (UnimplementedClusterServer) Rebalance(context.Context, *RebalanceRequest) 
 }
 func (UnimplementedClusterServer) ProposeRebalance(context.Context, *RebalanceRequest) (*PlanResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProposeRebalance not implemented")
+}
+func (UnimplementedClusterServer) GetPlacement(context.Context, *GetPlacementRequest) (*PlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetPlacement not implemented")
+}
+func (UnimplementedClusterServer) SetPlacement(context.Context, *SetPlacementRequest) (*PlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetPlacement not implemented")
 }
 func (UnimplementedClusterServer) SetRebalance(context.Context, *SetRebalanceRequest) (*RebalanceStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRebalance not implemented")
@@ -4350,6 +4386,42 @@ func _Cluster_ProposeRebalance_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_GetPlacement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetPlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetPlacement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetPlacement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetPlacement(ctx, req.(*GetPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetPlacement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetPlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetPlacement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetPlacement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetPlacement(ctx, req.(*SetPlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_SetRebalance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetRebalanceRequest)
 	if err := dec(in); err != nil {
@@ -4849,6 +4921,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ProposeRebalance",
 			Handler:    _Cluster_ProposeRebalance_Handler,
+		},
+		{
+			MethodName: "GetPlacement",
+			Handler:    _Cluster_GetPlacement_Handler,
+		},
+		{
+			MethodName: "SetPlacement",
+			Handler:    _Cluster_SetPlacement_Handler,
 		},
 		{
 			MethodName: "SetRebalance",

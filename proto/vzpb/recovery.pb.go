@@ -202,6 +202,7 @@ type RestoreStoredRequest struct {
 	// Refuse the access to its node that the new one has from the backup, but for that in grant. For callers who have not seen the backup's spec.
 	RequireGrants bool     `protobuf:"varint,11,opt,name=require_grants,json=requireGrants,proto3" json:"require_grants,omitempty"`
 	Grant         []string `protobuf:"bytes,12,rep,name=grant,proto3" json:"grant,omitempty"` // as the refusal `not-granted` names them
+	Relax         []string `protobuf:"bytes,13,rep,name=relax,proto3" json:"relax,omitempty"` // with lost_node: as in FailoverRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -320,12 +321,20 @@ func (x *RestoreStoredRequest) GetGrant() []string {
 	return nil
 }
 
+func (x *RestoreStoredRequest) GetRelax() []string {
+	if x != nil {
+		return x.Relax
+	}
+	return nil
+}
+
 type PlanRecoveryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	AcceptOlder   bool                   `protobuf:"varint,2,opt,name=accept_older,json=acceptOlder,proto3" json:"accept_older,omitempty"` // take a backup although a newer backup or replica may exist, but cannot be used now
 	From          []string               `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`                                   // CONTAINER=COPY, with a copy as in FailoverRequest
 	TryStarts     bool                   `protobuf:"varint,4,opt,name=try_starts,json=tryStarts,proto3" json:"try_starts,omitempty"`       // for a dry run: a container that its new node would not start gets a problem. Store format 6
+	Relax         []string               `protobuf:"bytes,5,rep,name=relax,proto3" json:"relax,omitempty"`                                 // as in FailoverRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +397,13 @@ func (x *PlanRecoveryRequest) GetTryStarts() bool {
 	return false
 }
 
+func (x *PlanRecoveryRequest) GetRelax() []string {
+	if x != nil {
+		return x.Relax
+	}
+	return nil
+}
+
 type PlanRecoveryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -442,6 +458,7 @@ type RecoverNodeRequest struct {
 	// The plan that the caller has agreed to: the steps' copies by CTID. A container for which the plan differs now stays. Empty: any plan.
 	Expect        map[string]string `protobuf:"bytes,6,rep,name=expect,proto3" json:"expect,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	DryRun        bool              `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	Relax         []string          `protobuf:"bytes,8,rep,name=relax,proto3" json:"relax,omitempty"` // as in FailoverRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +540,13 @@ func (x *RecoverNodeRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *RecoverNodeRequest) GetRelax() []string {
+	if x != nil {
+		return x.Relax
+	}
+	return nil
 }
 
 type NodeBackupsRequest struct {
@@ -705,7 +729,7 @@ const file_recovery_proto_rawDesc = "" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"$\n" +
 	"\x0eBackupResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xb2\x02\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xc8\x02\n" +
 	"\x14RestoreStoredRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x1e\n" +
 	"\n" +
@@ -721,15 +745,17 @@ const file_recovery_proto_rawDesc = "" +
 	"\tlost_node\x18\n" +
 	" \x01(\tR\blostNode\x12%\n" +
 	"\x0erequire_grants\x18\v \x01(\bR\rrequireGrants\x12\x14\n" +
-	"\x05grant\x18\f \x03(\tR\x05grant\"\x7f\n" +
+	"\x05grant\x18\f \x03(\tR\x05grant\x12\x14\n" +
+	"\x05relax\x18\r \x03(\tR\x05relax\"\x95\x01\n" +
 	"\x13PlanRecoveryRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\faccept_older\x18\x02 \x01(\bR\vacceptOlder\x12\x12\n" +
 	"\x04from\x18\x03 \x03(\tR\x04from\x12\x1d\n" +
 	"\n" +
-	"try_starts\x18\x04 \x01(\bR\ttryStarts\"*\n" +
+	"try_starts\x18\x04 \x01(\bR\ttryStarts\x12\x14\n" +
+	"\x05relax\x18\x05 \x03(\tR\x05relax\"*\n" +
 	"\x14PlanRecoveryResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xa9\x02\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xbf\x02\n" +
 	"\x12RecoverNodeRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +
@@ -737,7 +763,8 @@ const file_recovery_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x03(\tR\x04from\x12\x1e\n" +
 	"\vhost_is_off\x18\x05 \x01(\bR\thostIsOff\x12=\n" +
 	"\x06expect\x18\x06 \x03(\v2%.vz.v1.RecoverNodeRequest.ExpectEntryR\x06expect\x12\x17\n" +
-	"\adry_run\x18\a \x01(\bR\x06dryRun\x1a9\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x14\n" +
+	"\x05relax\x18\b \x03(\tR\x05relax\x1a9\n" +
 	"\vExpectEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"J\n" +

@@ -31,6 +31,7 @@ type FailoverRequest struct {
 	DryRun        bool                   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`            // return the plan and change nothing
 	From          string                 `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`                               // the ID of a copy, or its kind if there is one such; empty: shared storage or the newest replica
 	LostNode      string                 `protobuf:"bytes,6,opt,name=lost_node,json=lostNode,proto3" json:"lost_node,omitempty"`       // the host that host_is_off is about. Refused if the container may be on another. Store format 6
+	Relax         []string               `protobuf:"bytes,7,rep,name=relax,proto3" json:"relax,omitempty"`                             // rules that it may break, beside cluster.PlacementSettings.Relax. Store format 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -105,6 +106,13 @@ func (x *FailoverRequest) GetLostNode() string {
 		return x.LostNode
 	}
 	return ""
+}
+
+func (x *FailoverRequest) GetRelax() []string {
+	if x != nil {
+		return x.Relax
+	}
+	return nil
 }
 
 type ListCopiesRequest struct {
@@ -431,14 +439,15 @@ var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
 	"\n" +
-	"\rreplica.proto\x12\x05vz.v1\x1a\x11maintenance.proto\"\xa6\x01\n" +
+	"\rreplica.proto\x12\x05vz.v1\x1a\x11maintenance.proto\"\xbc\x01\n" +
 	"\x0fFailoverRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
 	"\vhost_is_off\x18\x03 \x01(\bR\thostIsOff\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x12\n" +
 	"\x04from\x18\x05 \x01(\tR\x04from\x12\x1b\n" +
-	"\tlost_node\x18\x06 \x01(\tR\blostNode\"'\n" +
+	"\tlost_node\x18\x06 \x01(\tR\blostNode\x12\x14\n" +
+	"\x05relax\x18\a \x03(\tR\x05relax\"'\n" +
 	"\x11ListCopiesRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"(\n" +
 	"\x12ListCopiesResponse\x12\x12\n" +

@@ -667,6 +667,7 @@ type Directive struct {
 	Seq           uint64                 `protobuf:"varint,46,opt,name=seq,proto3" json:"seq,omitempty"`                                       // counts up within the stream: one that is not above the last is a repetition and changes nothing
 	AgentsFormat  int32                  `protobuf:"varint,47,opt,name=agents_format,json=agentsFormat,proto3" json:"agents_format,omitempty"` // the lowest Features.Format of all nodes; 0: unknown
 	Pieces        *Pieces                `protobuf:"bytes,48,opt,name=pieces,proto3" json:"pieces,omitempty"`                                  // if set, nothing else is: a part of a large directive
+	RamGuarantee  int32                  `protobuf:"varint,49,opt,name=ram_guarantee,json=ramGuarantee,proto3" json:"ram_guarantee,omitempty"` // cluster.PlacementSettings.RAMGuarantee
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -867,6 +868,13 @@ func (x *Directive) GetPieces() *Pieces {
 		return x.Pieces
 	}
 	return nil
+}
+
+func (x *Directive) GetRamGuarantee() int32 {
+	if x != nil {
+		return x.RamGuarantee
+	}
+	return 0
 }
 
 // Identities is what a node has to know of the others' certificates.
@@ -1199,14 +1207,18 @@ func (x *TemplateWant) GetPeers() []string {
 
 // HostUsage is what the whole host uses, containers and everything else.
 type HostUsage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CpuNs         uint64                 `protobuf:"varint,1,opt,name=cpu_ns,json=cpuNs,proto3" json:"cpu_ns,omitempty"`                   // busy, since the boot
-	MemoryBytes   uint64                 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // not available for new work
-	NetBytes      uint64                 `protobuf:"varint,3,opt,name=net_bytes,json=netBytes,proto3" json:"net_bytes,omitempty"`          // received and sent by physical interfaces, since the boot
-	DiskBytes     uint64                 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`       // read and written by disks, since the boot
-	CpuWaitNs     uint64                 `protobuf:"varint,5,opt,name=cpu_wait_ns,json=cpuWaitNs,proto3" json:"cpu_wait_ns,omitempty"`     // time in which some task waited for a CPU, since the boot (PSI); 0: the kernel does not count it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	CpuNs            uint64                 `protobuf:"varint,1,opt,name=cpu_ns,json=cpuNs,proto3" json:"cpu_ns,omitempty"`                                    // busy, since the boot
+	MemoryBytes      uint64                 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`                  // not available for new work
+	NetBytes         uint64                 `protobuf:"varint,3,opt,name=net_bytes,json=netBytes,proto3" json:"net_bytes,omitempty"`                           // received and sent by physical interfaces, since the boot
+	DiskBytes        uint64                 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`                        // read and written by disks, since the boot
+	CpuWaitNs        uint64                 `protobuf:"varint,5,opt,name=cpu_wait_ns,json=cpuWaitNs,proto3" json:"cpu_wait_ns,omitempty"`                      // time in which some task waited for a CPU, since the boot (PSI); 0: the kernel does not count it
+	MemoryTotalBytes uint64                 `protobuf:"varint,6,opt,name=memory_total_bytes,json=memoryTotalBytes,proto3" json:"memory_total_bytes,omitempty"` // this and the rest as in cluster.HostUsage
+	MemoryPressure   float64                `protobuf:"fixed64,7,opt,name=memory_pressure,json=memoryPressure,proto3" json:"memory_pressure,omitempty"`
+	DiskCapacityBps  uint64                 `protobuf:"varint,8,opt,name=disk_capacity_bps,json=diskCapacityBps,proto3" json:"disk_capacity_bps,omitempty"`
+	NetCapacityBps   uint64                 `protobuf:"varint,9,opt,name=net_capacity_bps,json=netCapacityBps,proto3" json:"net_capacity_bps,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HostUsage) Reset() {
@@ -1270,6 +1282,34 @@ func (x *HostUsage) GetDiskBytes() uint64 {
 func (x *HostUsage) GetCpuWaitNs() uint64 {
 	if x != nil {
 		return x.CpuWaitNs
+	}
+	return 0
+}
+
+func (x *HostUsage) GetMemoryTotalBytes() uint64 {
+	if x != nil {
+		return x.MemoryTotalBytes
+	}
+	return 0
+}
+
+func (x *HostUsage) GetMemoryPressure() float64 {
+	if x != nil {
+		return x.MemoryPressure
+	}
+	return 0
+}
+
+func (x *HostUsage) GetDiskCapacityBps() uint64 {
+	if x != nil {
+		return x.DiskCapacityBps
+	}
+	return 0
+}
+
+func (x *HostUsage) GetNetCapacityBps() uint64 {
+	if x != nil {
+		return x.NetCapacityBps
 	}
 	return 0
 }
@@ -1350,7 +1390,7 @@ const file_session_proto_rawDesc = "" +
 	"\n" +
 	"error_code\x18\r \x01(\tR\terrorCode\x12\x1f\n" +
 	"\vhealth_json\x18\x0e \x01(\fR\n" +
-	"healthJson\"\xbb\x06\n" +
+	"healthJson\"\xe0\x06\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1384,7 +1424,8 @@ const file_session_proto_rawDesc = "" +
 	"\bdisarmed\x18- \x01(\bR\bdisarmed\x12\x10\n" +
 	"\x03seq\x18. \x01(\x04R\x03seq\x12#\n" +
 	"\ragents_format\x18/ \x01(\x05R\fagentsFormat\x12%\n" +
-	"\x06pieces\x180 \x01(\v2\r.vz.v1.PiecesR\x06pieces\"c\n" +
+	"\x06pieces\x180 \x01(\v2\r.vz.v1.PiecesR\x06pieces\x12#\n" +
+	"\rram_guarantee\x181 \x01(\x05R\framGuarantee\"c\n" +
 	"\n" +
 	"Identities\x12\x14\n" +
 	"\x05trust\x18\x01 \x01(\tR\x05trust\x12\x1c\n" +
@@ -1409,14 +1450,18 @@ const file_session_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x14\n" +
-	"\x05peers\x18\x04 \x03(\tR\x05peers\"\xa1\x01\n" +
+	"\x05peers\x18\x04 \x03(\tR\x05peers\"\xce\x02\n" +
 	"\tHostUsage\x12\x15\n" +
 	"\x06cpu_ns\x18\x01 \x01(\x04R\x05cpuNs\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1b\n" +
 	"\tnet_bytes\x18\x03 \x01(\x04R\bnetBytes\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x04 \x01(\x04R\tdiskBytes\x12\x1e\n" +
-	"\vcpu_wait_ns\x18\x05 \x01(\x04R\tcpuWaitNs2I\n" +
+	"\vcpu_wait_ns\x18\x05 \x01(\x04R\tcpuWaitNs\x12,\n" +
+	"\x12memory_total_bytes\x18\x06 \x01(\x04R\x10memoryTotalBytes\x12'\n" +
+	"\x0fmemory_pressure\x18\a \x01(\x01R\x0ememoryPressure\x12*\n" +
+	"\x11disk_capacity_bps\x18\b \x01(\x04R\x0fdiskCapacityBps\x12(\n" +
+	"\x10net_capacity_bps\x18\t \x01(\x04R\x0enetCapacityBps2I\n" +
 	"\aSession\x12>\n" +
 	"\aSession\x12\r.vz.v1.Report\x1a\x10.vz.v1.Directive\"\x0e\xea\xe0\x18\n" +
 	"\x18\x01*\x04node0\x01(\x010\x01B+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"

@@ -54,19 +54,20 @@ func Hypothetical(s *specflags.Flags) (cluster.Spec, error) {
 }
 
 // Request is what a creation would ask of the scheduler in a cluster with these defaults. given are the fields that were named.
-func Request(spec cluster.Spec, given []string, d scheduler.Defaults) scheduler.Request {
+func Request(set cluster.PlacementSettings, spec cluster.Spec, given []string, d scheduler.Defaults) scheduler.Request {
 	if spec.Storage == "" && !spec.Unlimited.Disk {
 		spec.Layout = cmp.Or(spec.Layout, d.Layout).Stored()
 	}
 	if !slices.Contains(given, cluster.FieldNetwork) && spec.Net.Bridge == "" {
 		spec.Net.Name = d.Network
 	}
-	return scheduler.Request{Need: spec.Need(), Rules: spec.Rules, Requires: spec.Requirements(), Storage: cluster.Storage{Name: spec.SharedStorage()}}
+	return scheduler.Request{Need: set.Need(spec), Load: scheduler.Load{Memory: float64(set.ExpectedUse(spec))}, Rules: spec.Rules, Requires: spec.Requirements(),
+		Storage: cluster.Storage{Name: spec.SharedStorage()}}
 }
 
 // For counts the containers like spec that fit, up to most; 0 is the scheduler's bound.
-func For(snap scheduler.Snapshot, spec cluster.Spec, given []string, most int) Room {
-	room := scheduler.Capacity(scheduler.NewModel(snap), Request(spec, given, snap.Defaults), most)
+func For(snap scheduler.Snapshot, set cluster.PlacementSettings, spec cluster.Spec, given []string, most int) Room {
+	room := scheduler.Capacity(scheduler.NewModel(snap), Request(set, spec, given, snap.Defaults), most)
 	if room.Count == most && most > 0 {
 		return Room{room.Count, spec.Need(), "the count ends here"}
 	}

@@ -102,7 +102,7 @@ func (s *Flags) userData(file string) (err error) {
 func (s *Flags) RegisterPlacement(f *pflag.FlagSet) {
 	all := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.RegisterCreate(all)
-	for _, name := range []string{"cpus", "ram", "diskspace", "pool", "constraint", "affinity", "anti-affinity", "spread",
+	for _, name := range []string{"cpus", "ram", "ram-guarantee", "diskspace", "pool", "constraint", "prefer", "affinity", "anti-affinity", "spread",
 		"network", "bridge", "layout", "cpumask", "storage", "volume"} {
 		f.AddFlag(all.Lookup(name))
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
 )
 
 // RunConsoleKeeper keeps the consoles that agents hand to it through the socket, until ctx ends or the last one was taken away.
@@ -67,7 +66,7 @@ func (r *Runtime) ConsoleTail(ctid string, max int64) ([]byte, error) {
 }
 
 // HostUsage measures the whole host.
-func (r *Runtime) HostUsage() (cluster.HostUsage, error) { return usage.Host() }
+func (r *Runtime) HostUsage() (cluster.HostUsage, error) { return r.meters.Host() }
 
 // DiskFree returns how many bytes are free where the roots are kept.
 func (r *Runtime) DiskFree() (uint64, error) { return sys.Free(r.copies.PrivateDir()) }

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -91,5 +92,7 @@ func (k records) Halt(_ context.Context, c cluster.Container) error {
 func (k records) Room(ctx context.Context, want uint64) (fstree.Room, error) {
 	return k.r.copies.Room(ctx, "", want)
 }
+
+func (k records) Protect(all []inventory.Guarantee) error { return k.r.boxes.Cgroups().Protect(all) }
 
 func (k records) Usable() (uint64, error) { return k.r.copies.Usable() }

@@ -62,6 +62,7 @@ func keysOf(revision int) keys {
 	if revision >= 2 {
 		k.platform = append(k.platform, cpuWords)
 		k.node = append(k.node, hostPaths(func(n *node) *[]cluster.HostPath { return &n.Host.Paths }))
+		k.container = append(k.container, list("prefer", func(c *container) *[]string { return &c.Rules.Prefer }))
 		k.container = append(k.container, hostPaths(func(c *container) *[]cluster.HostPath { return &c.Requires.Paths }))
 	}
 	return k

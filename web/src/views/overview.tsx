@@ -53,6 +53,7 @@ export function OverviewView() {
         <Stat label="CPUs reserved" value={cpus(reserved.cpu_milli)}>
           of {cpus(capacity.cpu_milli)}
         </Stat>
+        {status.outlook && status.outlook.nodes > 1 && <Spare of={status.outlook} />}
         <Stat label="Leader" value={status.leader}>
           {count(status.masters?.length ?? 0, "master")}
         </Stat>
@@ -86,6 +87,18 @@ export function OverviewView() {
         </div>
       </div>
     </>
+  );
+}
+
+function Spare({ of }: { of: Schema["Outlook"] }) {
+  const [first] = of.first ?? [];
+  const lacks = [of.not_emptied > 0 && `${of.not_emptied} cannot be emptied live`, of.no_failover > 0 && `${of.no_failover} cannot fail over`];
+  return (
+    <Stat label="Can lose any node" value={first ? "No" : "Yes"}>
+      {first
+        ? `${lacks.filter(Boolean).join(", ")}; ${first.node}: ${first.failover.cause ?? first.evacuation.cause}`
+        : "by evacuation or failover"}
+    </Stat>
   );
 }
 

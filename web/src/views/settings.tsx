@@ -82,6 +82,12 @@ const rules: Setting[] = [
     (constraints) => ({ rules: { constraints } }),
   ),
   list(
+    "Preferences",
+    "Constraints that need not hold",
+    (c) => c.spec.rules?.prefer,
+    (prefer) => ({ rules: { prefer } }),
+  ),
+  list(
     "Affinity groups",
     "Members stay together: shop, or shop@rack",
     (c) => c.spec.rules?.affinity,
@@ -111,6 +117,7 @@ export function describeRules(r: Schema["Rules"] = {}): string {
   return [
     ...groups("pool", r.pool ? [r.pool] : []),
     ...(r.constraints ?? []),
+    ...groups("prefers", r.prefer),
     ...groups("together with", r.affinity),
     ...groups("apart from", r.anti_affinity),
     ...groups("spread as", r.spread),

@@ -112,6 +112,7 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 		return a.Answer(doc)
 	}
 	ordered := d.Want == cluster.WantRunning // older masters leave the start to the client
+	placed := follow.Warned(a, d)
 	if !o.Detach || start {
 		if d, err = follow.Container(ctx, a, o, d.CTID, "the creation of "+cli.Title(&d.Container), client.Created); err != nil {
 			if e := cli.AsError(err); start && !ordered && e.Code == cli.UnknownOutcome { // 'job wait' would not start it
@@ -141,6 +142,9 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 	}
 	if err := setLogins(ctx, a, d, s.Logins()); err != nil {
 		return cli.Partly(err, made+", but its logins were not set", o.Key())
+	}
+	if !o.Detach || start { // else it is the same document
+		d.Warnings, d.WarningDiagnostics = slices.Concat(placed.Warnings, d.Warnings), slices.Concat(placed.WarningDiagnostics, d.WarningDiagnostics)
 	}
 	return follow.Done(a, o, d, begun, result)
 }

@@ -73,6 +73,7 @@ func createAtOnce(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.
 	}
 	for i, placed := range resp.Containers {
 		d, err := lookup.ContainerOf(placed)
+		a.WarnAll(d.Warnings)
 		if err == nil && !o.DryRun && (!o.Detach || r.Start) {
 			d, err = follow.Container(ctx, a, o, d.CTID, "the creation of "+cli.Title(&d.Container), client.Created)
 		}
@@ -80,9 +81,6 @@ func createAtOnce(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.
 			return cli.Partly(err, fmt.Sprintf("%d containers were placed, %d of them are created", r.Count, i), o.Key())
 		}
 		follow.WarnOmitted(a, d)
-		if o.DryRun {
-			a.WarnAll(d.Warnings)
-		}
 		doc.Containers = append(doc.Containers, d)
 	}
 	if !r.Start || o.DryRun {

@@ -107,7 +107,7 @@ func containerColumns() []cli.Column[lookup.ContainerDoc] {
 		app.TextColumn("ip", "IP_ADDR", "addresses", func(r d) string { return app.Joined(r.Addresses()) }),
 		app.TextColumn("hostname", "HOSTNAME", "host name inside", func(r d) string { return r.Spec.Hostname }),
 		app.TextColumn("ostemplate", "OSTEMPLATE", "the template that it was created from", func(r d) string { return r.Spec.Template }),
-		num("ram", "RAM", "memory reserved", func(r d) uint64 { return r.Spec.Resources.MemoryBytes }, cli.FormatSize),
+		num("ram", "RAM", "limit of memory", func(r d) uint64 { return r.Spec.Resources.MemoryBytes }, cli.FormatSize),
 		num("swap", "SWAP", "swap in addition to memory", func(r d) uint64 { return r.Spec.SwapBytes }, cli.FormatSize),
 		num("diskspace", "DISKSPACE", "disk space reserved", func(r d) uint64 { return r.Spec.Resources.DiskBytes }, cli.FormatSize),
 		{Name: "cpus", Title: "CPUS", Help: "CPUs reserved", Right: true,

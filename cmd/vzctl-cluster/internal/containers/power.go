@@ -51,13 +51,21 @@ func RestartCommand(a *app.Invocation) *cobra.Command {
 func (p power) command(a *app.Invocation, cmd *cobra.Command) *cobra.Command {
 	var o app.Order
 	var which follow.Selection
+	var on string
 	req, f := &vzpb.ContainerOpRequest{}, cmd.Flags()
 	cmd.Use, cmd.Long = p.action+" "+follow.SelectionUse, cmd.Long+"\n"+follow.SeveralHelp
 	cmd.Args, cmd.ValidArgsFunction = which.Operands, lookup.CompleteContainers(a)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
+		if on != "" {
+			p.one = func(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.ContainerOpRequest) (lookup.ContainerDoc, error) {
+				return startOn(ctx, a, o, req, on)
+			}
+		}
 		if name, ok := which.One(args); ok {
 			return p.single(ctx, a, &o, req, name)
+		} else if on != "" {
+			return app.Hinted(cmd, "--on takes one container; for several, 'migrate' them and then start them")
 		}
 		if p.action == cluster.BatchRestart {
 			if err := a.Leader().RequireFormat(ctx, cluster.Format6, "restart of several containers"); err != nil {
@@ -84,6 +92,8 @@ func (p power) command(a *app.Invocation, cmd *cobra.Command) *cobra.Command {
 		f.BoolVar(&req.Force, "fast", false, "kill it at once, without a clean shutdown")
 		f.BoolVar(&req.Force, "force", false, "the same as --fast")
 		f.Var(app.DurationFlag(&req.TimeoutNs), "stop-timeout", "how long its init may take until it is killed (default: the cluster's)")
+	} else {
+		f.StringVar(&on, "on", "", "first move it to this `NODE`, or with auto to where it would be created now")
 	}
 	which.Register(cmd)
 	o.RegisterWait(f, app.OrderWait)
@@ -109,8 +119,10 @@ func Start(ctx context.Context, a *app.Invocation, o *app.Order, name string) (l
 
 func start(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.ContainerOpRequest) (lookup.ContainerDoc, error) {
 	d, err := follow.Submit(ctx, a, vzpb.ClusterClient.StartContainer, req)
-	if err != nil || o.DryRun || o.Detach {
+	if err != nil || o.DryRun {
 		return d, err
+	} else if o.Detach {
+		return follow.Warned(a, d), nil
 	}
 	return follow.Run(ctx, a, o, d, cluster.WantRunning, "start")
 }

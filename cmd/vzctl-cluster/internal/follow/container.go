@@ -72,11 +72,12 @@ func Await(ctx context.Context, o *app.Order, what string, wait func(context.Con
 
 // Run waits for the start or stop that d has been ordered, and passes on its node's warning.
 func Run(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc, want cluster.RunState, what string) (lookup.ContainerDoc, error) {
-	goal := client.RunGoal{Want: want, Gen: d.RunGen}
+	goal, ordered := client.RunGoal{Want: want, Gen: d.RunGen}, d
 	d, err := Container(ctx, a, o, d.CTID, "the "+what+" of "+cli.Title(&d.Container), goal.Reached)
 	if err != nil {
 		return d, err
 	}
+	d.Warnings, d.WarningDiagnostics = ordered.Warnings, ordered.WarningDiagnostics
 	d.Warn(d.CurrentWarning(), d.Warning.Diagnostic)
 	return Warned(a, d), nil
 }

@@ -47,8 +47,29 @@ func status(ctx context.Context, a *app.Invocation) error {
 		{"templates", fmt.Sprint(s.Templates)},
 		{"version", s.Version},
 	}
+	lines.Add("spare", outlookLines(s.Outlook)...)
 	lines.Add("ALARM", s.Alarms...)
 	return a.Details(json.RawMessage(resp.GetJson()), lines)
+}
+
+// outlookLines answers "can I lose any host?".
+func outlookLines(o *cluster.Outlook) []string {
+	switch {
+	case o == nil || o.Nodes == 0:
+		return nil
+	case len(o.First) == 0:
+		return []string{"any one node could be emptied live, or lost with a failover"}
+	}
+	lines := []string{fmt.Sprintf("of %d nodes, %d could not be emptied live and %d not fail over; see 'placement status'", o.Nodes, o.NotEmptied, o.NoFailover)}
+	for _, n := range o.First {
+		if p := n.Failover; p.Stuck > 0 {
+			lines = append(lines, fmt.Sprintf("%s: no failover for %d of %d containers (%s)", n.Node, p.Stuck, p.Containers, p.Cause))
+		}
+		if p := n.Evacuation; p.Stuck > 0 {
+			lines = append(lines, fmt.Sprintf("%s: no live move for %d of %d containers (%s)", n.Node, p.Stuck, p.Containers, p.Cause))
+		}
+	}
+	return lines
 }
 
 // leaderText says who leads. Of a stale answer's leader only the address is known.

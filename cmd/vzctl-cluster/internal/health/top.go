@@ -90,14 +90,14 @@ func (d *topDoc) sort() {
 func (d *topDoc) screen(most int) string {
 	percent := func(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) }
 	size := cli.HumanSize
-	nodes := app.NewGrid("NODE", "STATUS", ">CPU", ">WAITING", ">RAM", ">DISK/S", ">NET/S", ">RUNNING")
+	nodes := app.NewGrid("NODE", "STATUS", ">CPU", ">WAITING", ">RAM", ">RAM_WAITING", ">DISK/S", ">NET/S", ">RUNNING")
 	for _, n := range d.Nodes {
 		running := app.When(lookup.Measured(n), fmt.Sprint(app.OrZero(n.Live).Running))
 		if l := app.OrZero(n.Live).Load; l != nil {
 			ram := size(l.MemoryBytes) + "/" + size(n.Info.Capacity.MemoryBytes)
-			nodes.Add(n.Name, n.State, percent(share(n)), percent(l.Pressure), ram, size(l.DiskBps), size(l.NetBps), running)
+			nodes.Add(n.Name, n.State, percent(share(n)), percent(l.Pressure), ram, app.When(n.Live.Used != nil, percent(app.OrZero(n.Live.Used).MemoryPressure)), size(l.DiskBps), size(l.NetBps), running)
 		} else {
-			nodes.Add(n.Name, n.State, "", "", "", "", "", running)
+			nodes.Add(n.Name, n.State, "", "", "", "", "", "", running)
 		}
 	}
 	shown := slices.DeleteFunc(slices.Clone(d.Containers), func(c lookup.ContainerDoc) bool { return c.Status != cluster.ContainerRunning })

@@ -31,6 +31,7 @@ longer hold stay where they are until they are moved; 'rebalance' shows what wou
 		req := &vzpb.LabelNodeRequest{OpKey: o.Key(), Name: args[0], Set: set, Remove: del}
 		resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.LabelNode, req)
 		d, unread := client.NodeOf(resp)
+		a.WarnAll(resp.GetWarnings())
 		return a.Report(cmp.Or(err, unread), o.Doc(d), "node %s has %s", d.Name, cmp.Or(labelText(d.Labels), "no labels"))
 	}
 	return o.Command(cmd)
@@ -54,6 +55,7 @@ func cordonCommand(a *app.Invocation, cordon bool) *cobra.Command {
 		req := &vzpb.CordonNodeRequest{OpKey: o.Key(), Name: args[0], Cordon: cordon, Reason: reason}
 		resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.CordonNode, req)
 		d, unread := client.NodeOf(resp)
+		a.WarnAll(resp.GetWarnings())
 		return a.Report(cmp.Or(err, unread), o.Doc(d), "node %s %s", d.Name, done)
 	}
 	return o.Command(cmd)

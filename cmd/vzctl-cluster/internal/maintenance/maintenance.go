@@ -193,13 +193,5 @@ func detachedFrom(ctx context.Context, cause error, op, advice string) error {
 // LatitudeFlags adds the options that say how far an evacuation may go.
 func LatitudeFlags(f *pflag.FlagSet, noMakeRoom *bool, relax func(cluster.RuleKind)) {
 	f.BoolVar(noMakeRoom, "no-make-room", false, "move no other container to make room")
-	f.Var(&app.Param{Kind: "RULE[,RULE...]", Parse: func(v string) error {
-		for _, word := range specflags.SplitList(v) {
-			if err := cluster.RuleKind(word).Validate(); err != nil {
-				return err
-			}
-			relax(cluster.RuleKind(word))
-		}
-		return specflags.NonEmpty(strings.Join(specflags.SplitList(v), ""))
-	}}, "relax", "break rules of anti-affinity, affinity or constraint where no plan keeps them; 'restore' satisfies them again")
+	f.Var(app.RulesFlag(relax), "relax", "break rules of anti-affinity, affinity or constraint where no plan keeps them; 'restore' satisfies them again")
 }

@@ -59,7 +59,11 @@ func showCapacity(ctx context.Context, a *app.Invocation, s *specflags.Flags) er
 	if err != nil {
 		return err
 	}
-	d := capacity.For(snap, spec, s.Fields, 0)
+	set, err := a.API().Placement(ctx)
+	if err != nil {
+		return err
+	}
+	d := capacity.For(snap, set.Settings, spec, s.Fields, 0)
 	return a.Result(d, "%d more containers with %s CPU(s), %s of memory and %s of disk fit; then: %s", d.Count,
 		cli.FormatThousandths(spec.Resources.CPUMilli), cli.HumanSize(spec.Resources.MemoryBytes), cli.HumanSize(spec.Need().DiskBytes), d.Limits)
 }

@@ -90,7 +90,7 @@ func rebalanceSetCommand(a *app.Invocation) *cobra.Command {
 		Short: "configure automatic rebalancing",
 		Long: `configure automatic rebalancing:
 mode=off|advise|auto: do nothing, store recommendations for 'rebalance approve' (the default), or act;
-threshold=N: a node is hot when its sustained CPU load is above N % (default 80);
+threshold=N: a node is hot when its sustained CPU, disk or network load is above N % (default 80), or 80 % of its memory are in use;
 cooldown=DURATION: a container that was moved, other than by maintenance, stays for this long (default 1h);
 budget=N: at most N containers are moved within an hour (default 20);
 downtime=DURATION: mode=auto moves no container that would pause for longer (default 0: the masters' --migration-downtime);

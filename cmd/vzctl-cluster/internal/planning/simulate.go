@@ -236,7 +236,7 @@ func (s *simulation) place() error {
 		return err
 	}
 	m.Drain(s.evacuate...)
-	r := capacity.Request(spec, s.spec.Fields, s.defaults)
+	r := capacity.Request(cluster.PlacementSettings{}, spec, s.spec.Fields, s.defaults)
 	if s.pack {
 		r.Policy = scheduler.Pack
 	}

@@ -23,31 +23,43 @@ func FailoverCommand(a *app.Invocation) *cobra.Command {
 	var o app.Order
 	var hostOff bool
 	var from string
+	var relax []string
 	cmd := &cobra.Command{
 		Use:   "failover CTID",
 		Short: "take a container over from its dead node or disk, with any of its copies",
 		Long: "take a container over from a node that is offline or has lost its files, with its newest replica or from shared storage. It is started if it was running.\n" +
 			"--from takes any other of its 'copies', also for a stopped container whose node works.\n" +
 			"--max-data-loss does not apply: --dry-run tells what would be lost. The dead node's copy is kept until 'drop-kept'.\n" +
-			"On a terminal you are asked first, unless --yes.",
+			"Other containers migrate first if that makes room. On a terminal you are asked first, unless --yes.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return failover(cmd.Context(), a, &o, args[0], from, hostOff)
+			return failover(cmd.Context(), a, &o, args[0], from, relax, hostOff)
 		},
 	}
 	cmd.Flags().BoolVar(&hostOff, "host-is-off", false, "confirm that the host is powered off; needed unless high availability fences the container")
 	cmd.Flags().StringVar(&from, "from", "", "go on from this `COPY`: an ID or a kind that 'copies' lists")
+	relaxFlag(cmd, &relax)
 	o.RegisterWait(cmd.Flags(), app.OrderWait)
 	return cmd
 }
 
-func failover(ctx context.Context, a *app.Invocation, o *app.Order, name, from string, hostOff bool) error {
+func relaxFlag(cmd *cobra.Command, relax *[]string) {
+	cmd.Flags().Var(app.RulesFlag(func(k cluster.RuleKind) { *relax = append(*relax, string(k)) }), "relax",
+		"break rules of anti-affinity, affinity or constraint where no plan keeps them, beside those of 'placement set relax'")
+}
+
+func failover(ctx context.Context, a *app.Invocation, o *app.Order, name, from string, relax []string, hostOff bool) error {
+	if len(relax) > 0 {
+		if err := a.Leader().RequireFormat(ctx, cluster.Format6, "--relax"); err != nil {
+			return err
+		}
+	}
 	if from != "" {
 		if err := a.Leader().RequireFormat(ctx, cluster.Format6, "--from"); err != nil {
 			return err
 		}
 	}
 	if o.DryRun || o.Op == "" { // a repeated operation may have nothing left to plan
-		d, err := follow.Submit(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: app.NewKey(), Name: name, From: from, DryRun: true})
+		d, err := follow.Submit(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: app.NewKey(), Name: name, From: from, Relax: relax, DryRun: true})
 		if err != nil {
 			return err
 		}
@@ -70,7 +82,12 @@ func failover(ctx context.Context, a *app.Invocation, o *app.Order, name, from s
 			}
 		}
 	}
-	d, err := follow.Submit(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.Key(), Name: name, From: from, HostIsOff: hostOff})
+	req := &vzpb.FailoverRequest{OpKey: o.Key(), Name: name, From: from, Relax: relax, HostIsOff: hostOff}
+	resp, err := client.Submit(ctx, a.API().Untimed(), vzpb.ClusterClient.Failover, req) // it waits for moves that make room
+	if err != nil {
+		return err
+	}
+	d, err := lookup.ContainerOf(resp)
 	if plan := d.FailoverPlan; err == nil && !o.Detach {
 		d, err = awaitTakeover(ctx, a, o, d)
 		d.FailoverPlan = plan

@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -67,13 +68,18 @@ func haPrint(a *app.Invocation, d cluster.HAStatus) error {
 			files = "replica " + containers.ReplicaText(*c.Replica)
 		}
 		text := fmt.Sprintf("%s, %s on %s, priority %d, %s, ", name, c.State, c.Node, c.Priority, files)
-		if c.Problem != "" {
+		switch {
+		case c.Problem != "":
 			text += "would stay down: " + c.Problem
-		} else {
-			text += "could go to " + strings.Join(c.Others, " ")
+		case c.Unchecked:
+			text += "not checked yet"
+		default:
+			text += "could go to " + strings.Join(c.Others, " ") + app.When(c.MakeRoom, " after others have made room") +
+				app.When(len(c.Relaxed) > 0, ", and "+scheduler.Step{Relaxed: c.Relaxed}.Why())
 		}
 		rows.Add("container", text)
 	}
+	rows.AddIf(d.Omitted > 0, "container", "and %d more; 'placement status' sums all up", d.Omitted)
 	return a.Details(d, rows)
 }
 
@@ -96,7 +102,7 @@ func haSetCommand(a *app.Invocation, disarm bool) *cobra.Command {
 		if disarm {
 			return a.Report(err, o.Doc(d), "fail-over is disarmed: nothing is started elsewhere until 'ha arm'")
 		}
-		return a.Report(err, o.Doc(d), "fail-over is armed; containers with --ha: %d", len(d.Containers))
+		return a.Report(err, o.Doc(d), "fail-over is armed; containers with --ha: %d", len(d.Containers)+d.Omitted)
 	}
 	return o.Command(cmd)
 }

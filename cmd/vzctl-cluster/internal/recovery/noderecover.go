@@ -36,6 +36,7 @@ is interrupted.`,
 	f.BoolVar(&r.HostIsOff, "host-is-off", false, "confirm that the host is powered off")
 	f.BoolVar(&r.AcceptOlder, "accept-older", false, "take a backup although a replica or a newer backup may exist that cannot be used now")
 	f.StringArrayVar(&r.From, "from", nil, "take this copy of a container, as `CTID=COPY` with an ID or a kind that 'copies' lists; repeatable")
+	relaxFlag(cmd, &r.Relax)
 	return o.Command(cmd)
 }
 
@@ -56,7 +57,7 @@ func recoverNode(ctx context.Context, a *app.Invocation, o *app.Order, node stri
 		return err
 	}
 	plan, err := client.QueryRecord[cluster.RecoveryPlan](ctx, a.API().Untimed(), vzpb.ClusterClient.PlanRecovery,
-		&vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.AcceptOlder, From: r.From, TryStarts: r.DryRun})
+		&vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.AcceptOlder, From: r.From, Relax: r.Relax, TryStarts: r.DryRun})
 	if err != nil {
 		return err
 	}

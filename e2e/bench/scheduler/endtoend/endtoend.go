@@ -41,6 +41,8 @@ type Options struct {
 	Log        func(format string, args ...any)
 	MasterArgs []string // added to each master's command line
 	Obey       bool     // see [load.Fleet]
+	// Mortal, if set, has a channel for each of the last nodes, which dies when that is closed.
+	Mortal []chan struct{}
 }
 
 // Result is what was measured.
@@ -103,20 +105,39 @@ func With(ctx context.Context, o Options, f func(ctx context.Context, keys lab.K
 	all.Go(func() error { return rpc.Serve(ctx, srv, lis) })
 	fleet := load.Fleet{Every: period, Obey: o.Obey, Templates: []string{digest()}, Info: cluster.NodeInfo{Address: lis.Addr().String(),
 		Capacity: cluster.Resources{CPUMilli: 64000, MemoryBytes: 256 << 30, DiskBytes: 4 << 40},
-		Features: cluster.Features{Kernel: "6.12.1", Cgroup: "v2", Arch: "amd64", Transfer: []int32{1}}}}
+		Storage:  []cluster.Storage{{Name: "shared", ID: "1"}},
+		Features: cluster.Features{Kernel: "6.12.1", CRIU: "4.2.1", CRIUVersion: 40201, Cgroup: "v2", Arch: "amd64", Transfer: []int32{1}}}}
 	begin := time.Now()
-	for _, some := range [][]string{names[:1], names[1:]} {
+	lasting := names[:o.Nodes-len(o.Mortal)]
+	for _, some := range [][]string{lasting[:1], lasting[1:]} {
 		part := fleet
 		part.Names = some
 		all.Go(func() error { return part.Run(ctx, keys, addrs) }) // the leader may change under the load
 		if len(some) == 1 {
 			err = errors.Join(online(ctx, api, 1), template(ctx, api))
 		} else {
-			err = online(ctx, api, o.Nodes)
+			err = online(ctx, api, len(lasting))
 		}
 		if err != nil {
 			return err
 		}
+	}
+	for i, dies := range o.Mortal {
+		life, end := context.WithCancel(ctx)
+		one := fleet
+		one.Names = names[len(lasting)+i:][:1]
+		all.Go(func() error { return one.Run(life, keys, addrs) })
+		all.Go(func() error {
+			defer end()
+			select {
+			case <-dies:
+			case <-life.Done():
+			}
+			return nil
+		})
+	}
+	if err := online(ctx, api, o.Nodes); err != nil {
+		return err
 	}
 	o.Log("%d nodes are online after %v", o.Nodes, time.Since(begin).Round(time.Second))
 	_, leader, err := lead(ctx, keys, addrs)

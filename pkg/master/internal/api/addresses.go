@@ -39,7 +39,7 @@ func (s *Server) probeAddresses(ctx context.Context, opKey string, n cluster.Net
 	var foreign []netip.Addr
 	for round := 0; round == 0 || len(foreign) > 0; round++ {
 		var probes []placement.Probe
-		err := t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
+		_, err := t.Allocator.Reserve(ctx, func(tx *placement.Txn) error { // writes nothing, but the marks are for the next creation
 			tx.MarkForeign(foreign)
 			probes = tx.Probes(n, count)
 			return nil

@@ -24,7 +24,7 @@ func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRe
 	if err != nil {
 		return nil, err
 	}
-	c := &provision.Call{Method: "CreateContainers", Key: r.OpKey, Hash: requestHash(r), DryRun: r.DryRun, Caller: callerOf(ctx)}
+	c := &provision.Call{Method: "CreateContainers", Key: r.OpKey, Hash: requestHash(r), DryRun: r.DryRun, Starts: r.Start, Caller: callerOf(ctx)}
 	if c.Voters, err = s.votersFor(ctx, w.Spec); err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRe
 	}
 	made, err := answerEach(slices.Values(c.Made), containerResponse)
 	if len(made) > 0 {
-		warn(made[0], cluster.CodeUnchecked, unchecked...)
+		warn(warn(made[0], cluster.CodeUnchecked, unchecked...), cluster.CodeSpareLost, c.Warnings...)
 	}
 	return &vzpb.ListContainersResponse{Containers: made}, err
 }
@@ -71,9 +71,10 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 	}
 	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
 	var members []cluster.Container
+	var lost []string
 	begin := func(dry bool) (id string, err error) {
 		check := func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
-			if members, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
+			if members, lost, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
 				return "", err
 			}
 			if dry {
@@ -104,12 +105,13 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 		if err = nil; r.Start {
 			out.Warnings, err = s.refuseStarts(ctx, members)
 		}
+		out.Warnings = append(out.Warnings, lost...)
 		return out, err
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &vzpb.CreateBatchResponse{Job: "batch/" + id}, nil
+	return &vzpb.CreateBatchResponse{Job: "batch/" + id, Warnings: lost}, nil
 }
 
 // batchRequest validates a request for up to limit containers.

@@ -31,7 +31,7 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	} else if what := c.Transition(); what != "" {
 		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "it is " + what, Remedy: "try again", Transient: true}}
 	} else if c.State == cluster.ContainerRunning {
-		found, warning, err = s.peers.Conns.Blockers(ctx, n, c)
+		found, warning, err = s.blockers(ctx, n, c)
 	}
 	if status.Code(err) == codes.Unimplemented {
 		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "the agent of " + n.Name + " is too old to check it", Remedy: "upgrade the agent"}}
@@ -51,6 +51,15 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	return withJSON(&vzpb.CheckContainerResponse{IdentityWarning: warning}, append(append(cluster.Blockers{}, found...), c.Remembered()...))
 }
 
+// blockers asks a container's node. The standing answer learns of it.
+func (s *Server) blockers(ctx context.Context, n cluster.Node, c cluster.Container) (found cluster.Blockers, warning string, err error) {
+	t, err := s.leader()
+	if err != nil {
+		return nil, "", err
+	}
+	return t.Outlook.Blockers(ctx, n, c)
+}
+
 const blockerTarget = "target"
 
 // checkTarget makes the checks of Migrate, in a transaction that is never committed. Without a target it reports only what rules out all
@@ -61,7 +70,7 @@ func (s *Server) checkTarget(ctx context.Context, c cluster.Container, to string
 		if _, ok := tx.Nodes().Get(to); !ok && to != "" {
 			return "", rpcerr.UnknownNode(to)
 		}
-		if found = t.Allocator.Immovable(c); len(found) > 0 || to == "" && tx.State().Nodes().Len() < 2 {
+		if found = tx.Immovable(c); len(found) > 0 || to == "" && tx.State().Nodes().Len() < 2 {
 			return "", record.ErrDryRun
 		}
 		if _, err := t.Queue.Check(tx, c, migration.Request{Target: to}, now); err != nil && (to != "" || !rpcerr.Retryable(err)) {

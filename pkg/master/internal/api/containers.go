@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -27,8 +28,9 @@ const maxStopTimeout = 24 * time.Hour
 // change is the common frame of all orders on one container: look up, check the lock, let fn change the record, store it.
 func (s *Server) change(ctx context.Context, method string, r keyed, name string, dryRun bool, fn func(tx *store.Tx, c *cluster.Container) error) (*vzpb.ContainerResponse, error) {
 	var planned cluster.Container
+	var lost []string
 	starts := false
-	st, ctid, _, err := s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
+	order := func(tx *store.Tx, admit func(cluster.Container) error, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(name)
 		if !ok {
 			return "", rpcerr.UnknownContainer(name)
@@ -44,6 +46,11 @@ func (s *Server) change(ctx context.Context, method string, r keyed, name string
 			return "", err
 		}
 		planned, starts = c, c.Reboot && c.State != cluster.ContainerDestroying || c.Want == cluster.WantRunning && c.RunGen > was.RunGen
+		if starts && was.State != cluster.ContainerRunning {
+			if err := admit(c); err != nil {
+				return "", err
+			}
+		}
 		if dryRun {
 			return "", record.ErrDryRun
 		}
@@ -53,14 +60,31 @@ func (s *Server) change(ctx context.Context, method string, r keyed, name string
 			tx.Containers().Put(c)
 		}
 		return c.CTID, nil
-	})
+	}
+	var st *store.State
+	var ctid string
+	var out *vzpb.ContainerResponse
+	var err error
+	if method == "StartContainer" || method == "RestartContainer" { // they take memory
+		st, ctid, _, err = s.reserve(ctx, method, r, func(_ *Term, tx *placement.Txn, now time.Time) (string, error) {
+			return order(tx.Tx, func(c cluster.Container) (err error) {
+				if err = tx.AdmitStart(c); err == nil {
+					lost, err = tx.Guard(c)
+				}
+				return err
+			}, now)
+		})
+	} else {
+		st, ctid, _, err = s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
+			return order(tx, func(cluster.Container) error { return nil }, now)
+		})
+	}
 	if dryRun && errors.Is(err, record.ErrDryRun) {
-		return s.plannedContainer(ctx, planned, starts, vzpb.CheckStartRequest_OWN)
+		out, err = s.plannedContainer(ctx, planned, starts, vzpb.CheckStartRequest_OWN)
+	} else if err == nil {
+		out, err = s.containerNow(st, ctid)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return s.containerNow(st, ctid)
+	return warn(out, cluster.CodeSpareLost, lost...), err
 }
 
 // reachable refuses an order that nobody could carry out now.

@@ -98,7 +98,7 @@ func (s *Server) createCall(ctx context.Context, r *vzpb.CreateContainerRequest)
 	same := proto.CloneOf(r)
 	same.Start = false // it has a key of its own, with which released clients send it
 	w.AssumeTemplate = r.AssumeTemplate && r.DryRun
-	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(same), DryRun: r.DryRun, Caller: callerOf(ctx)}
+	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(same), DryRun: r.DryRun, Starts: r.Start, Caller: callerOf(ctx)}
 	if r.FromArchive {
 		w.Task.Kind, w.FileBytes, c.Yielding = cluster.TaskImport, r.FileBytes, r.Yielding
 	}
@@ -140,7 +140,7 @@ func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerReq
 			return nil, err
 		}
 		out.WhyJson, err = s.explain(ctx, c.Made[0], true)
-		return out, err
+		return warn(out, cluster.CodeSpareLost, c.Warnings...), err
 	}
 	if err != nil {
 		return nil, err
@@ -151,7 +151,8 @@ func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerReq
 			return s.StartContainer(ctx, &vzpb.ContainerOpRequest{OpKey: r.OpKey + ".start", Name: c.Object})
 		}
 	}
-	return s.containerNow(c.State, c.Object)
+	out, err := s.containerNow(c.State, c.Object)
+	return warn(out, cluster.CodeSpareLost, c.Warnings...), err
 }
 
 // containerNow answers with a container's present record. One that is gone by now (a repeated destroy) is named only.

@@ -49,16 +49,29 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 		}
 	}
 	var plan recovery.Takeover
+	var after *store.State
+	var ctid string
+	var replayed bool
 	var reserving *placement.Txn
 	update := func(ctx context.Context, run func(*store.Tx) error) (*store.State, error) {
-		return t.reserveFenced(ctx, fence, func(tx *placement.Txn) error {
+		fn := func(tx *placement.Txn) error {
 			reserving = tx
 			return run(tx.Tx)
-		})
+		}
+		if r.DryRun {
+			return t.Allocator.Try(ctx, fn)
+		}
+		return t.reserveFenced(ctx, fence, fn)
 	}
-	after, ctid, replayed, err := s.mutateHash(ctx, update, "Failover", r.OpKey, requestHash(r), func(*store.Tx, time.Time) (_ string, err error) {
-		plan, err = failOver(ctx, reserving, t.planner(backups, storages), r, fence)
-		return plan.CTID, err
+	err = s.makingRoom(ctx, t, func() (planned, err error) {
+		after, ctid, replayed, err = s.mutateHash(ctx, update, "Failover", r.OpKey, requestHash(r), func(tx *store.Tx, _ time.Time) (string, error) {
+			p := t.planner(backups, storages)
+			if p.Leeway, planned = t.leeway(ctx, tx.State(), r.Relax); planned == nil {
+				plan, planned = failOver(ctx, reserving, p, r, fence)
+			}
+			return plan.CTID, planned
+		})
+		return planned, err
 	})
 	switch {
 	case errors.Is(err, record.ErrDryRun):

@@ -3,11 +3,12 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/outlook"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -52,29 +53,31 @@ func (s *Server) SetHA(ctx context.Context, r *vzpb.SetHARequest) (*vzpb.HAStatu
 
 // GetHA implements the Cluster service.
 func (s *Server) GetHA(ctx context.Context, _ *vzpb.GetHARequest) (*vzpb.HAStatusResponse, error) {
-	_, seen, err := s.fresh(ctx)
+	st, seen, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	status, err := s.haStatus(ctx, seen, time.Now())
+	status, err := s.haStatus(ctx, st, s.outlook(ctx, st), seen, time.Now())
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
+	}
+	if status.Omitted = max(0, len(status.Containers)-maxHAContainers); status.Omitted > 0 {
+		slices.SortStableFunc(status.Containers, func(a, b cluster.HAContainer) int { return min(len(b.Problem), 1) - min(len(a.Problem), 1) })
+		status.Containers = status.Containers[:maxHAContainers]
 	}
 	return withJSON(&vzpb.HAStatusResponse{}, status)
 }
 
-func (s *Server) haStatus(ctx context.Context, seen session.Snapshot, now time.Time) (status cluster.HAStatus, err error) {
-	t, err := s.leader()
-	if err != nil {
+// maxHAContainers fit into an answer.
+const maxHAContainers = 10000
+
+func (s *Server) haStatus(ctx context.Context, st *store.State, a *outlook.Answer, seen session.Snapshot, now time.Time) (status cluster.HAStatus, err error) {
+	if _, err := s.leader(); err != nil {
 		return status, err
 	}
 	voters, err := s.peers.Voters(ctx)
 	if err != nil {
 		return status, fmt.Errorf("count the voters: %w", err)
 	}
-	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
-		status = ha.Status(tx, seen, voters, now, s.cfg.Leases)
-		return nil
-	})
-	return status, err
+	return ha.Status(st, a.Containers, seen, voters, now, s.cfg.Leases), nil
 }

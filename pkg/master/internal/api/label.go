@@ -19,22 +19,13 @@ func (s *Server) LabelNode(ctx context.Context, r *vzpb.LabelNodeRequest) (*vzpb
 			return nil, rpcerr.ToStatus(err)
 		}
 	}
-	return s.changeNode(ctx, "LabelNode", r, func(tx *store.Tx, now time.Time) (string, error) {
-		if err := record.RequireFormat(tx.State(), cluster.Format2, "labels"); err != nil {
-			return "", err
-		}
-		n, ok := tx.Nodes().Get(r.Name)
-		if !ok {
-			return "", rpcerr.UnknownNode(r.Name)
+	return s.changeNode(ctx, "LabelNode", r, r.Name, func(st *store.State, n *cluster.Node, now time.Time) (bool, error) {
+		if err := record.RequireFormat(st, cluster.Format2, "labels"); err != nil {
+			return false, err
 		}
 		next, err := cluster.Relabel(n.Labels, r.Set, r.Remove)
-		if err != nil {
-			return "", err
-		}
-		if !maps.Equal(next, n.Labels) {
-			n.Labels, n.Changed = next, now
-			tx.Nodes().Put(n)
-		}
-		return n.Name, nil
+		changed := !maps.Equal(next, n.Labels)
+		n.Labels, n.Changed = next, now
+		return changed, err
 	})
 }

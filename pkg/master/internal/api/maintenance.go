@@ -35,9 +35,10 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 		}
 		o.Overrides[c.CTID] = cluster.Fallback(policy)
 	}
-	for _, kind := range slices.Compact(slices.Sorted(slices.Values(in.GetRelax()))) {
+	for _, kind := range in.GetRelax() {
 		o.Relax = append(o.Relax, cluster.RuleKind(kind))
 	}
+	o.Relax = cluster.PlacementSettings{}.Relaxing(o.Relax)
 	// Before format 5 no job makes room.
 	o.NoMakeRoom = in.GetNoMakeRoom() && st.FormatInForce() >= cluster.Format5
 	o.NoRetain = in.GetNoRetain() && st.FormatInForce() >= cluster.Format5         // nor retains copies
@@ -52,6 +53,13 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 		return o, rpcerr.ToStatus(err)
 	}
 	return o, record.RequireFormat(st, cluster.Format5, "--relax")
+}
+
+// evacuationOptions adds the rules that the cluster's settings relax.
+func evacuationOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.MaintenanceOptions, error) {
+	o, err := maintenanceOptions(st, in)
+	o.Relax = record.Placement(st).Relaxing(o.Relax)
+	return o, err
 }
 
 // freshTerm returns the term with a linearizable snapshot.
@@ -112,7 +120,7 @@ func evacuation(st *store.State, r *vzpb.EvacuateRequest) (req cluster.Maintenan
 	switch {
 	case r.Apply == "":
 		req.Nodes = r.Nodes
-		req.Options, err = maintenanceOptions(st, r.Options)
+		req.Options, err = evacuationOptions(st, r.Options)
 	case r.Plan || proto.Size(r.Options) > 0:
 		err = rpcerr.Invalid("apply", r.Apply, "a stored plan has its own options", "leave the others out, or create a new plan")
 	default:

@@ -55,6 +55,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		return nil, rpcerr.Invalid("assume", strconv.Itoa(len(r.Assume)), fmt.Sprintf("only a dry run takes that, for at most %d containers", migration.MaxQueued), "leave it out")
 	}
 	var planned cluster.Migration
+	var lost []string
 	st, id, _, err := s.reserve(ctx, method, r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
@@ -66,6 +67,9 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		}
 		m, err := t.Queue.EnqueueWith(tx, c, r.With, r.Assume, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: throttles(ctx, tx.State(), r),
 			CloseSessions: r.CloseSessions, Storage: storageOf(r), Audit: r.Audit, Rehearse: rehearse}, now)
+		if err == nil && !rehearse {
+			lost, err = tx.GuardMove(m)
+		}
 		if err != nil {
 			return "", err
 		}
@@ -91,7 +95,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		if err := p.refuseArrival(ctx, planned); err != nil {
 			return nil, err
 		}
-		return withJSON(&vzpb.MigrationResponse{Warnings: p.warnings}, planned)
+		return withJSON(&vzpb.MigrationResponse{Warnings: append(p.warnings, lost...)}, planned)
 	}
 	if err != nil {
 		return nil, err
@@ -100,7 +104,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 	if !ok {
 		return nil, rpcerr.NotFound("migration %s: it ended long ago, and its record was deleted", id)
 	}
-	return migrationResponse(m, session.Snapshot{})
+	return withJSON(&vzpb.MigrationResponse{Warnings: lost}, m)
 }
 
 // storageOf returns [cluster.Migration.Storage] for a request.

@@ -61,7 +61,7 @@ func noteAction(tx *store.Tx, req keyed) {
 	}
 }
 
-// reserve is mutate for a change that takes capacity, names or addresses.
+// reserve is mutate for a change that takes capacity, names or addresses. A dry run holds up no other change.
 func (s *Server) reserve(ctx context.Context, method string, req keyed, fn func(t *Term, tx *placement.Txn, now time.Time) (object string, err error)) (st *store.State, object string, replayed bool, err error) {
 	t, err := s.leader()
 	if err != nil {
@@ -69,7 +69,11 @@ func (s *Server) reserve(ctx context.Context, method string, req keyed, fn func(
 	}
 	var current *placement.Txn
 	update := func(ctx context.Context, run func(*store.Tx) error) (*store.State, error) {
-		return t.Allocator.Reserve(ctx, func(tx *placement.Txn) error {
+		reserve := t.Allocator.Reserve
+		if r, ok := req.(plannable); ok && r.GetDryRun() {
+			reserve = t.Allocator.Try
+		}
+		return reserve(ctx, func(tx *placement.Txn) error {
 			current = tx
 			return run(tx.Tx)
 		})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -52,13 +53,9 @@ func (s *Server) CordonNode(ctx context.Context, r *vzpb.CordonNodeRequest) (*vz
 	if len(r.Reason) > 1024 {
 		return nil, rpcerr.Invalid("reason", r.Reason, "longer than 1024 bytes", "shorten it")
 	}
-	return s.changeNode(ctx, "CordonNode", r, func(tx *store.Tx, now time.Time) (string, error) {
-		n, ok := tx.Nodes().Get(r.Name)
-		if !ok {
-			return "", rpcerr.UnknownNode(r.Name)
-		}
+	return s.changeNode(ctx, "CordonNode", r, r.Name, func(_ *store.State, n *cluster.Node, now time.Time) (changed bool, _ error) {
 		if !r.Cordon && n.Maintenance.State.OutOfService() {
-			return "", rpcerr.Refuse("node %s is in maintenance (%s); %s returns it to service without moving anything",
+			return false, rpcerr.Refuse("node %s is in maintenance (%s); %s returns it to service without moving anything",
 				n.Name, n.Maintenance.State, cluster.NodeRef(n.Name).Do("restore --skip"))
 		}
 		if n.Cordoned != r.Cordon || (r.Cordon && n.CordonReason != record.ClipText(r.Reason)) {
@@ -66,15 +63,27 @@ func (s *Server) CordonNode(ctx context.Context, r *vzpb.CordonNodeRequest) (*vz
 			if r.Cordon {
 				n.CordonReason = record.ClipText(r.Reason)
 			}
-			tx.Nodes().Put(n)
+			changed = true
 		}
-		return n.Name, nil
+		return changed, nil
 	})
 }
 
 // changeNode makes a change of one node, and answers with its record.
-func (s *Server) changeNode(ctx context.Context, method string, r keyed, change func(*store.Tx, time.Time) (string, error)) (*vzpb.NodeResponse, error) {
-	st, name, _, err := s.mutate(ctx, method, r, change)
+func (s *Server) changeNode(ctx context.Context, method string, r keyed, name string, change func(*store.State, *cluster.Node, time.Time) (changed bool, _ error)) (*vzpb.NodeResponse, error) {
+	var lost []string
+	st, _, _, err := s.reserve(ctx, method, r, func(_ *Term, tx *placement.Txn, now time.Time) (string, error) {
+		n, ok := tx.Nodes().Get(name)
+		if !ok {
+			return "", rpcerr.UnknownNode(name)
+		}
+		changed, err := change(tx.State(), &n, now)
+		if changed && err == nil {
+			lost, err = tx.GuardNode(n)
+			tx.Nodes().Put(n)
+		}
+		return name, err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -86,5 +95,7 @@ func (s *Server) changeNode(ctx context.Context, method string, r keyed, change 
 	if t := s.term.Load(); t != nil {
 		seen = t.Registry.Of(n.Name)
 	}
-	return s.present(st, seen).node(n)
+	out, err := s.present(st, seen).node(n)
+	out.Warnings = lost
+	return out, err
 }

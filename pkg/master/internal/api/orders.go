@@ -49,7 +49,7 @@ func (s *Server) RecoverNode(ctx context.Context, r *vzpb.RecoverNodeRequest) (*
 	return s.beginBatch(ctx, "RecoverNode", r, requestHash(same), func(own context.Context, c *client.Client) (cluster.Batch, error) {
 		lost, _ := s.store.View().Nodes().Get(r.Node)
 		var plan cluster.RecoveryPlan
-		out, err := s.PlanRecovery(ctx, &vzpb.PlanRecoveryRequest{Node: r.Node, AcceptOlder: r.AcceptOlder, From: r.From, TryStarts: r.DryRun})
+		out, err := s.PlanRecovery(ctx, &vzpb.PlanRecoveryRequest{Node: r.Node, AcceptOlder: r.AcceptOlder, From: r.From, TryStarts: r.DryRun, Relax: r.Relax})
 		if err := cmp.Or(err, json.Unmarshal(out.GetJson(), &plan)); err != nil {
 			return cluster.Batch{}, err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -55,12 +56,13 @@ func summarizeNodes(st *store.State) map[string]*cluster.NodeSummary {
 		all[n.Name] = &cluster.NodeSummary{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Maintenance: n.Maintenance.State,
 			Capacity: n.Info.Capacity, Containers: []cluster.ContainerSummary{}}
 	}
+	set := record.Placement(st)
 	for c := range st.Containers().Values() {
 		n := all[c.Node]
 		if n == nil {
 			continue
 		}
-		n.Reserved = n.Reserved.Add(c.Spec.Need())
+		n.Reserved = n.Reserved.Add(set.Need(c.Spec))
 		status := c.Status(n.State)
 		if status == cluster.ContainerRunning {
 			n.Running++

@@ -47,9 +47,13 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 		w.Diagnostic.AddTo(&plan.Warnings, &plan.WarningDiagnostics, w.Text)
 	}
 	arriving := map[string]cluster.Container{}
+	leeway, err := t.leeway(ctx, st, r.Relax)
+	if err != nil {
+		return nil, err
+	}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
 		p := t.planner(backups, storages)
-		p.AcceptOlder = r.AcceptOlder
+		p.AcceptOlder, p.Leeway = r.AcceptOlder, leeway
 		p.Allowed = func(c cluster.Container, t recovery.Takeover) error {
 			arriving[c.CTID] = t.Planned()
 			return cmp.Or(mayOrder(ctx, "Failover", c), mayUnpin(ctx, c, t))
@@ -160,9 +164,16 @@ func (s *Server) restoreLost(ctx context.Context, r *vzpb.RestoreStoredRequest, 
 		_ = s.openStored(ctx, s.store.View(), "", &b) // if it cannot be read, the restore fails
 	}
 	storages := s.surveyStorages(ctx, was.CTID)
-	st, ctid, _, err := s.reserve(ctx, restoreMethod, r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
+	t, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+	restore := func(tx *placement.Txn) (_ string, err error) {
 		c, _ := tx.Containers().Get(was.CTID)
 		p := t.planner(nil, storages)
+		if p.Leeway, err = t.leeway(ctx, tx.State(), r.Relax); err != nil {
+			return "", err
+		}
 		_, works := p.Lost(tx.State(), r.LostNode)
 		if err := cmp.Or(stillThere(was, c), works); err != nil {
 			return "", err
@@ -175,6 +186,15 @@ func (s *Server) restoreLost(ctx context.Context, r *vzpb.RestoreStoredRequest, 
 			return "", err
 		}
 		return c.CTID, p.Store(tx, planned, true)
+	}
+	var st *store.State
+	var ctid string
+	err = s.makingRoom(ctx, t, func() (planned, err error) {
+		st, ctid, _, err = s.reserve(ctx, restoreMethod, r, func(_ *Term, tx *placement.Txn, _ time.Time) (ctid string, _ error) {
+			ctid, planned = restore(tx)
+			return ctid, planned
+		})
+		return planned, err
 	})
 	if err != nil {
 		return nil, err

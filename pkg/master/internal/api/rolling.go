@@ -34,7 +34,7 @@ func (s *Server) rolling(ctx context.Context, r *vzpb.StartRollingRequest, dryRu
 	}
 	job := cluster.Rolling{Runner: r.OpKey, MaxUnavailable: int(r.MaxUnavailable), WaitReboot: r.WaitReboot, Rebalance: r.Rebalance,
 		MinHealthy: time.Duration(r.MinHealthyNs), HealthTimeout: time.Duration(r.HealthTimeoutNs)}
-	if job.Options, err = maintenanceOptions(st, r.Options); err != nil {
+	if job.Options, err = evacuationOptions(st, r.Options); err != nil {
 		return nil, err
 	}
 	if r.Window != "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/outlook"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/events"
@@ -56,6 +57,9 @@ type Term struct {
 	Queue       *migration.Queue
 	Rebalance   *rebalance.Controller
 	Maintenance *maintenance.Controller
+	Outlook     *outlook.Controller
+
+	verified sharedFindings
 }
 
 // Server is the Cluster service. Most calls reach it on the leader only: see forward.go.

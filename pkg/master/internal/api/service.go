@@ -108,7 +108,7 @@ func (s *Server) status(st *store.State) cluster.Status {
 		Containers: map[string]int{},
 	}
 	if t := s.term.Load(); t != nil {
-		out.Term, out.LedSince = t.Number, t.Since
+		out.Term, out.LedSince, out.Outlook = t.Number, t.Since, t.Outlook.Latest().Summary()
 	}
 	out.LeaderAddr, _ = s.store.Leader()
 	for m := range st.Masters().All() {

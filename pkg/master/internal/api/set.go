@@ -37,6 +37,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	}
 	survey := s.surveyChange(ctx, before, from, r)
 	var planned cluster.Container
+	var lost []string
 	st, ctid, _, err := s.reserve(ctx, "SetContainer", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
@@ -84,6 +85,9 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		}
 		tx.IdentifyDirectories(&c, was, survey)
 		c.SpecGen++
+		if lost, err = tx.Guard(c); err != nil {
+			return "", err
+		}
 		if planned = c; r.DryRun {
 			return "", record.ErrDryRun
 		}
@@ -91,7 +95,8 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		return c.CTID, nil
 	})
 	if errors.Is(err, record.ErrDryRun) {
-		return containerResponse(planned)
+		out, err := containerResponse(planned)
+		return warn(out, cluster.CodeSpareLost, lost...), err
 	}
 	if err != nil {
 		return nil, err
@@ -101,7 +106,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		return nil, err
 	}
 	out, err := s.containerNow(st, ctid)
-	warn(out, cluster.CodeUnconfirmed, warnings...)
+	warn(warn(out, cluster.CodeUnconfirmed, warnings...), cluster.CodeSpareLost, lost...)
 	if slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
 		warn(out, cluster.CodeRuleBroken, brokenRules(st, ctid)...)
 	}
@@ -148,10 +153,8 @@ func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, vote
 			return err
 		}
 	}
-	if spec.Need().Sub(c.Spec.Need()) != (cluster.Resources{}) {
-		if err := tx.CheckResize(c, spec.Need()); err != nil {
-			return err
-		}
+	if err := tx.CheckResize(c, spec); err != nil {
+		return err
 	}
 	if spec.HA != c.Spec.HA {
 		return placement.CheckHA(tx.Tx, spec, c.Node, voters)

@@ -9,10 +9,13 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/outlook"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/turn"
 	"github.com/vzcluster/vzcluster/pkg/verify"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -25,9 +28,13 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 	if err != nil {
 		return nil, err
 	}
-	findings := verify.Check(s.verifySnapshot(ctx, st, seen, time.Now()))
-	for _, f := range s.fileFindings(ctx, st, seen) {
-		findings = append(findings, f.Diagnosed())
+	var findings []cluster.Finding
+	if t := s.term.Load(); t != nil && (r.Limit > 0 || r.Ctid != "") && st.Containers().Len() > outlook.Small { // pages ask again and again
+		if findings, err = t.verified.get(ctx, func() []cluster.Finding { return s.findings(ctx, st, seen) }); err != nil {
+			return nil, rpcerr.ToStatus(err)
+		}
+	} else {
+		findings = s.findings(ctx, st, seen)
 	}
 	if r.Ctid != "" {
 		findings = slices.DeleteFunc(findings, func(f cluster.Finding) bool { return f.Diagnostic.Object != cluster.ContainerRef(r.Ctid) })
@@ -47,6 +54,37 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 	return out, err
 }
 
+func (s *Server) findings(ctx context.Context, st *store.State, seen session.Snapshot) []cluster.Finding {
+	a := s.outlook(ctx, st)
+	all := verify.Check(s.verifySnapshot(ctx, st, a, seen, time.Now()))
+	for _, f := range slices.Concat(s.fileFindings(ctx, st, seen), a.Findings(st, seen)) {
+		all = append(all, f.Diagnosed())
+	}
+	return all
+}
+
+// sharedFindings lets the callers of some seconds share one verification, which takes at most a tenth of a CPU.
+type sharedFindings struct {
+	turn     turn.Turn
+	findings []cluster.Finding
+	until    time.Time
+}
+
+func (v *sharedFindings) get(ctx context.Context, verify func() []cluster.Finding) ([]cluster.Finding, error) {
+	if err := v.turn.LockContext(ctx); err != nil {
+		return nil, err
+	}
+	defer v.turn.Unlock()
+	if begin := time.Now(); begin.After(v.until) {
+		found := verify()
+		if err := ctx.Err(); err != nil { // it may lack some
+			return nil, err
+		}
+		v.findings, v.until = found, time.Now().Add(min(9*time.Since(begin), 30*time.Second))
+	}
+	return slices.Clone(v.findings), nil
+}
+
 func urgency(f cluster.Finding) int {
 	if f.Severity != cluster.Problem {
 		return -1
@@ -55,7 +93,7 @@ func urgency(f cluster.Finding) int {
 }
 
 // verifySnapshot puts together what the checks look at.
-func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen session.Snapshot, now time.Time) verify.Snapshot {
+func (s *Server) verifySnapshot(ctx context.Context, st *store.State, a *outlook.Answer, seen session.Snapshot, now time.Time) verify.Snapshot {
 	out := verify.Snapshot{Now: now, Since: seen.Since, Masters: peers.WithEnrolled(s.peers.List(ctx, st), st), Gone: map[string]cluster.Gone{}}
 	meta, _ := st.Meta()
 	out.Cluster = meta.ClusterID
@@ -69,7 +107,7 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 		out.Nodes = append(out.Nodes, one)
 	}
 	out.Counters, out.Guests = map[string]*cluster.Counters{}, map[string]*cluster.GuestNetwork{}
-	out.Replicas = map[string]*cluster.ReplicaStatus{}
+	out.Replicas, out.Containers = map[string]*cluster.ReplicaStatus{}, make([]cluster.Container, 0, st.Containers().Len())
 	for c := range st.Containers().All() {
 		out.Counters[c.CTID], out.Replicas[c.CTID] = p.counters(c), p.replica(c)
 		if u := seen.UsageOf(c); u != nil && u.Network != nil && p.nodeState(c.Node).Reporting() {
@@ -97,7 +135,7 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 			out.Authorities = append(out.Authorities, info)
 		}
 	}
-	if ha, err := s.haStatus(ctx, seen, now); err == nil {
+	if ha, err := s.haStatus(ctx, st, a, seen, now); err == nil {
 		out.HA = &ha
 	}
 	if s.peers.Gossip == nil {

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -28,22 +27,26 @@ import (
 //
 // Its lock is held from a decision until that is stored. All writers are in the leader's process, so nobody can reserve the same
 // capacity meanwhile, and a transaction need not compare every container that its decision depends on.
+//
+// What only asks runs on a mirror with a model and a lock of its own, and so holds up no decision.
 type Allocator struct {
-	// Takeover is the cluster's [cluster.Takeover]. Set it before the first use.
-	Takeover time.Duration
-
+	*shared
+	mirror     *Allocator // nil: this is one
 	store      *store.Store
 	reports    Reports
 	overcommit float64
-	fullDisks  atomic.Uint64
 
 	mu        turn.Turn
 	at        *store.State
+	settings  cluster.PlacementSettings
 	model     *scheduler.Model
+	hosts     map[string]scheduler.Node // as the model has them
 	figures   load.Snapshot
+	measured  time.Time // see measureMemory
 	taken     taken
 	planned   planned
-	tentative map[string]bool // IDs in the model that may differ from at
+	open      map[string]cluster.Migration // by ID
+	tentative map[string]bool              // IDs in the model that may differ from at
 }
 
 // Reports are the agents' latest.
@@ -54,11 +57,19 @@ type Reports interface {
 
 // New returns the allocator of one term.
 func New(s *store.Store, reports Reports, overcommit float64) *Allocator {
-	return &Allocator{store: s, reports: reports, overcommit: overcommit, tentative: map[string]bool{}, planned: newPlanned(),
+	both := &shared{used: map[string]uint64{}, checks: map[string]Check{}, witnesses: map[question]*witness{}}
+	a := newAllocator(both, s, reports, overcommit)
+	a.mirror = newAllocator(both, s, reports, overcommit)
+	return a
+}
+
+func newAllocator(both *shared, s *store.Store, reports Reports, overcommit float64) *Allocator {
+	return &Allocator{shared: both, store: s, reports: reports, overcommit: overcommit, tentative: map[string]bool{}, planned: newPlanned(),
+		hosts: map[string]scheduler.Node{}, open: map[string]cluster.Migration{},
 		at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
 		taken: taken{ctids: numbers{map[int]int{}, cluster.MinCTID}, slots: numbers{map[int]int{}, 0}, names: map[string]string{},
 			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{}, disk: map[string]uint64{}, records: map[string]int{},
-			poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
+			on: map[string]map[string]bool{}, starts: map[string]time.Time{}, poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
 }
 
 // Txn is a store transaction that may reserve capacity, names and addresses. Each decision in it sees the earlier ones.
@@ -70,6 +81,8 @@ type Txn struct {
 	relax         func(cluster.Rules) cluster.Rules // see Relax
 	reports       map[string]*session.Report        // see withoutRoomToUnpack
 	hinted        bool                              // a refusal has looked for moves that make room; a batch does so once
+	replans       int                               // see crowds
+	rescue        *rescue
 }
 
 // Reserve is the one reservation path: [store.Store.Update] under the allocator's lock. fn may run more than once.
@@ -84,13 +97,26 @@ func (a *Allocator) Reserve(ctx context.Context, fn func(*Txn) error) (*store.St
 	})
 }
 
-// Preview runs fn like Reserve and stores nothing, so the size limits of a transaction do not apply.
-func (a *Allocator) Preview(ctx context.Context, fn func(*Txn) error) error {
-	_, err := a.Reserve(ctx, func(tx *Txn) error { return cmp.Or(fn(tx), record.ErrDryRun) })
-	if errors.Is(err, record.ErrDryRun) {
-		return nil
+// Try runs fn like Reserve, but on the mirror, and stores nothing. So the size limits of a transaction do not apply.
+func (a *Allocator) Try(ctx context.Context, fn func(*Txn) error) (st *store.State, err error) {
+	_, err = a.mirror.Reserve(ctx, func(tx *Txn) error {
+		st = tx.State()
+		return cmp.Or(fn(tx), errTried)
+	})
+	if errors.Is(err, errTried) {
+		return st, nil
 	}
-	return err
+	return nil, err
+}
+
+var errTried = errors.New("nothing is stored")
+
+// Preview is Try for a caller that takes a dry run for a success.
+func (a *Allocator) Preview(ctx context.Context, fn func(*Txn) error) error {
+	if _, err := a.Try(ctx, fn); !errors.Is(err, record.ErrDryRun) {
+		return err
+	}
+	return nil
 }
 
 // PutContainer writes c and counts it on its node.
@@ -103,7 +129,7 @@ func (tx *Txn) PutContainer(c cluster.Container) {
 func (tx *Txn) PutMigration(m cluster.Migration, c cluster.Container) {
 	tx.PutContainer(c)
 	tx.Migrations().Put(m)
-	for _, r := range scheduler.ReservationsOf(m, c) {
+	for _, r := range tx.a.reservations(m, c) {
 		tx.a.model.SetContainer(r)
 		tx.a.tentative[r.ID] = true
 	}
@@ -118,8 +144,14 @@ func (tx *Txn) Hold(c cluster.Container) {
 // Release undoes Hold.
 func (tx *Txn) Release(ctid string) { tx.a.revert(ctid) }
 
-// Measured is c as the scheduler sees it, with its last measured load.
-func (tx *Txn) Measured(c cluster.Container) scheduler.Container { return tx.a.container(c) }
+// Measured is c as the cost of a move sees it: with its last measured load, and else with all the memory that it may have.
+func (tx *Txn) Measured(c cluster.Container) scheduler.Container {
+	out := tx.a.container(c)
+	if cp, _ := tx.a.reports.Of(c.Node).Nodes[c.Node].Find(c.CTID); cp.Usage.AnonBytes == 0 {
+		out.Need.MemoryBytes, out.Load.Memory = c.Spec.Resources.MemoryBytes, float64(tx.a.figures.Containers[c.CTID].P95.MemoryBytes)
+	}
+	return out
+}
 
 // revert resets one entry of the model to what is stored.
 func (a *Allocator) revert(id string) {
@@ -143,8 +175,15 @@ func (a *Allocator) sync(st *store.State) {
 		a.revert(id)
 	}
 	clear(a.tentative)
+	defer a.measureMemory()
+	if st.Rev() < a.at.Rev() {
+		st = a.at
+	}
+	if st.Rev() > a.at.Rev() {
+		a.configure(record.Placement(st))
+	}
 	a.syncPlanned(st)
-	if st.Rev() <= a.at.Rev() {
+	if st.Rev() == a.at.Rev() {
 		return
 	}
 	if _, gone := st.Networks().Since(a.at.Networks()); len(gone) > 0 {
@@ -153,9 +192,10 @@ func (a *Allocator) sync(st *store.State) {
 	nodes, lost := st.Nodes().Since(a.at.Nodes())
 	for _, name := range lost {
 		a.model.RemoveNode(name)
+		delete(a.hosts, name)
 	}
 	for _, n := range nodes {
-		a.model.SetNode(a.node(n))
+		a.setHost(a.node(n))
 	}
 	gone, forgotten := st.Gone().Since(a.at.Gone())
 	for _, ctid := range forgotten {
@@ -164,6 +204,7 @@ func (a *Allocator) sync(st *store.State) {
 	put, removed := st.Containers().Since(a.at.Containers())
 	for _, ctid := range removed {
 		a.remove(ctid)
+		a.forget(ctid)
 	}
 	for _, n := range nodes { // a container's storage is identified by its node
 		if was, ok := a.at.Nodes().Get(n.Name); ok && !slices.Equal(was.Info.Storage, n.Info.Storage) {
@@ -182,11 +223,18 @@ func (a *Allocator) sync(st *store.State) {
 
 // syncMigrations counts what open migrations reserve on the side that does not own the container.
 func (a *Allocator) syncMigrations(st *store.State) {
-	changed, _ := st.Migrations().Since(a.at.Migrations())
+	changed, gone := st.Migrations().Since(a.at.Migrations())
+	for _, id := range gone { // a mirror may not have seen it close
+		if m, ok := a.open[id]; ok {
+			m.Closed = true
+			changed = append(changed, m)
+		}
+	}
 	for _, m := range changed {
 		for _, r := range scheduler.ReservationsOf(m, cluster.Container{}) {
 			a.model.RemoveContainer(r.ID)
 		}
+		delete(a.open, m.ID)
 	}
 	for _, m := range changed {
 		c, _ := st.Containers().Get(m.CTID)
@@ -196,8 +244,40 @@ func (a *Allocator) syncMigrations(st *store.State) {
 		if m.Closed {
 			continue
 		}
-		for _, r := range scheduler.ReservationsOf(m, c) {
+		a.open[m.ID] = m
+		for _, r := range a.reservations(m, c) {
 			a.model.SetContainer(r)
 		}
 	}
+}
+
+// reservations is [scheduler.ReservationsOf] with the guarantee of c and the memory that it uses.
+func (a *Allocator) reservations(m cluster.Migration, c cluster.Container) []scheduler.Container {
+	all := scheduler.ReservationsOf(m, c)
+	if c.CTID == "" {
+		return all
+	}
+	own := a.container(c)
+	for i := range all {
+		all[i].Need.MemoryBytes, all[i].Load.Memory = own.Need.MemoryBytes, own.Load.Memory
+	}
+	return all
+}
+
+// configure gives the model other settings.
+func (a *Allocator) configure(set cluster.PlacementSettings) {
+	was := a.settings
+	if a.settings = set; set.RAMGuarantee == was.RAMGuarantee {
+		return
+	}
+	for c := range a.at.Containers().Values() {
+		a.model.SetContainer(a.container(c))
+	}
+	for _, m := range a.open {
+		c, _ := a.at.Containers().Get(m.CTID)
+		for _, r := range a.reservations(m, c) {
+			a.model.SetContainer(r)
+		}
+	}
+	a.planned.touched = true
 }

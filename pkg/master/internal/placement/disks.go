@@ -40,6 +40,9 @@ func (a *Allocator) Immovable(c cluster.Container) cluster.Blockers {
 	return c.Outgrown(diskUsed(a.reports.Of(c.Node), c))
 }
 
+// Immovable is [Allocator.Immovable].
+func (tx *Txn) Immovable(c cluster.Container) cluster.Blockers { return tx.a.Immovable(c) }
+
 // DiskFull tells whether a node has reported its disk as [cluster.FullDisk].
 func (tx *Txn) DiskFull(node string) bool {
 	r := tx.a.reports.Of(node).Nodes[node]

@@ -46,6 +46,7 @@ type Request struct {
 	FileBytes uint64
 
 	anyPaths bool // the node need not have its directories and devices
+	starts   bool // it needs the memory for a start, even if it is stopped
 }
 
 // Choose returns the best eligible node, or checks r.Node. It reserves nothing: see [Txn.PutContainer] and [Txn.PutMigration].
@@ -54,7 +55,10 @@ func (tx *Txn) Choose(r Request) (cluster.Node, error) {
 	n, err := tx.choose(r)
 	if c := r.Container; err != nil && r.Arrival == Fresh && c.Node != "" && len(c.HostPaths()) > 0 {
 		r.anyPaths = true // they may have died with its host, and only a container on a live node can give them up
-		return tx.choose(r)
+		n, err = tx.choose(r)
+	}
+	if tx.rescue != nil && r.Arrival == Fresh && r.Container.Node != "" && rpcerr.Refused(err) {
+		return tx.rescued(r, err)
 	}
 	return n, err
 }
@@ -72,10 +76,10 @@ func (tx *Txn) choose(r Request) (cluster.Node, error) {
 		}
 	}
 	var err error
-	if r.Node == "" {
-		r.Node, err = tx.a.model.Place(q)
+	if r.Node == "" && (r.Container.Node == "" || r.Arrival != Fresh) {
+		r.Node, err = tx.placeSparing(tx.a.container(r.Container), q)
 	} else {
-		err = tx.a.model.Check(q, r.Node)
+		r.Node, err = tx.a.find(q, r.Node)
 	}
 	if err != nil {
 		return cluster.Node{}, tx.refusalOf(r, q, err)
@@ -153,6 +157,9 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	source, _ := tx.State().Nodes().Get(c.Node)
 	q = scheduler.Request{Need: measured.Need, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
 		Requires: measured.Requires, Storage: cluster.Storage{Name: measured.Storage, ID: source.Info.StorageID(measured.Storage)}}
+	if q.Load.Memory == 0 && (r.starts || c.Node == "") {
+		q.Load.Memory = float64(tx.a.settings.ExpectedUse(c.Spec))
+	}
 	if r.anyPaths {
 		q.Requires.Paths = nil
 	}
@@ -221,6 +228,7 @@ func (tx *Txn) Eligible(r Request) []string {
 
 // Explain scores every node as Choose does.
 func (tx *Txn) Explain(r Request) cluster.Placement {
+	r.starts = true
 	q, restore := tx.query(r)
 	defer restore()
 	c, ex := r.Container, tx.a.model.Explain(q)
@@ -235,27 +243,45 @@ func (tx *Txn) Explain(r Request) cluster.Placement {
 	return out
 }
 
-// CheckResize reports whether c's node has room for need instead of what c has. Cordons and rules apply to new placements only.
-func (tx *Txn) CheckResize(c cluster.Container, need cluster.Resources) error {
+// CheckResize reports whether c's node has room for what spec needs more than c has. Cordons and rules apply to new placements only.
+func (tx *Txn) CheckResize(c cluster.Container, spec cluster.Spec) error {
+	need := tx.a.settings.Need(spec)
+	if need.Sub(tx.a.settings.Need(c.Spec)) == (cluster.Resources{}) {
+		return nil
+	}
+	return refusal(tx.checkOwnNode(c, scheduler.Request{Need: need}))
+}
+
+// checkOwnNode asks for room on c's node, as if c were not there.
+func (tx *Txn) checkOwnNode(c cluster.Container, q scheduler.Request) error {
 	a := tx.a
 	n, ok := a.at.Nodes().Get(c.Node)
 	if ok && n.Cordoned {
 		open := a.node(n)
 		open.Cordoned, open.Draining = false, false
-		a.model.SetNode(open)
-		defer a.model.SetNode(a.node(n))
+		a.setHost(open)
+		defer a.setHost(a.node(n))
 	}
-	a.model.RemoveContainer(c.CTID)
-	defer a.model.SetContainer(a.container(c))
-	return refusal(a.model.Check(scheduler.Request{Need: need, Rules: cluster.Rules{Pool: n.Labels[cluster.PoolLabel]}}, c.Node))
+	if was, ok := a.model.Container(c.CTID); ok {
+		a.model.RemoveContainer(c.CTID)
+		defer a.model.SetContainer(was)
+	}
+	q.Rules.Pool = n.Labels[cluster.PoolLabel]
+	return a.model.Check(q, c.Node)
 }
 
 // Worsens reports whether moving c would break a rule or overcommit a node. Load is ignored: the planner has weighed it.
-func (tx *Txn) Worsens(c cluster.Container, to string) bool {
+func (tx *Txn) Worsens(c cluster.Container, to string) bool { return tx.debtOf(c, to) > 1e-9 }
+
+// Mends reports whether the move would leave fewer rules broken.
+func (tx *Txn) Mends(c cluster.Container, to string) bool { return tx.debtOf(c, to) < -1e-9 }
+
+// debtOf is what a move adds to the debt.
+func (tx *Txn) debtOf(c cluster.Container, to string) float64 {
 	model, moved := tx.a.model, tx.a.container(c)
 	defer model.SetContainer(moved)
 	before := model.Objective().Debt
 	moved.Node = to
 	model.SetContainer(moved)
-	return model.Objective().Debt > before+1e-9
+	return model.Objective().Debt - before
 }

@@ -20,6 +20,10 @@ type taken struct {
 	records map[string]int    // by node: see recordBytes
 	by      map[string]claim  // CTID -> what it has
 
+	on        map[string]map[string]bool // by node: the CTIDs
+	starts    map[string]time.Time       // by CTID: when it has failed over, if it does not run yet
+	failsOver int                        // see claim
+
 	poolNext map[netip.Addr]netip.Addr // by the first address of a pool: no free one is below
 	foreign  map[netip.Addr]time.Time  // in use outside the cluster, until then
 }
@@ -33,6 +37,17 @@ type claim struct {
 	slot   int // -1: none
 	macs   []string
 	addrs  []netip.Addr
+
+	// What the loss of its node would mean for it.
+	runGen    uint64
+	runs      bool // it is to
+	leaving   bool // it is being destroyed
+	failsOver bool // it has high availability, and is to run
+	priority  int
+	shared    bool   // all its files are on shared storage
+	replica   string // the node
+	fallback  cluster.Fallback
+	stays     string // why it would not leave live
 }
 
 // numbers hands out the lowest free one.
@@ -82,15 +97,22 @@ func (a *Allocator) node(n cluster.Node) scheduler.Node {
 	if f, ok := a.figures.Hosts[n.Name]; ok {
 		out.Load = scheduler.LoadOf(f.P95, f.P95.Pressure)
 	}
-	return out
+	return reported(out, a.reports.Of(n.Name).Nodes[n.Name])
+}
+
+func (a *Allocator) setHost(n scheduler.Node) {
+	a.hosts[n.Name] = n
+	a.model.SetNode(n)
 }
 
 // container is a record as the model takes it, with what was measured last.
 func (a *Allocator) container(c cluster.Container) scheduler.Container {
-	out := scheduler.ContainerOf(c).Using(c, diskUsed(a.reports.Of(c.Node), c))
+	seen := a.reports.Of(c.Node)
+	out := scheduler.ContainerOf(c).Using(c, diskUsed(seen, c))
 	if f, ok := a.figures.Containers[c.CTID]; ok {
 		out.Load = scheduler.LoadOf(f.P95, 0)
 	}
+	out.Need.MemoryBytes, out.Load.Memory = a.settings.Guarantee(c.Spec), float64(a.memoryOf(c, seen.Nodes[c.Node], a.settings))
 	return out
 }
 
@@ -117,7 +139,31 @@ func (a *Allocator) enter(c cluster.Container) {
 	a.taken.disk[cl.node] += cl.disk
 	cl.record = recordBytes(c)
 	a.taken.records[cl.node] += cl.record
-	a.taken.by[c.CTID] = cl
+
+	cl.runGen, cl.runs, cl.leaving = c.RunGen, c.Want == cluster.WantRunning || c.Reboot, c.State == cluster.ContainerDestroying
+	cl.priority, cl.shared, cl.replica, cl.fallback = c.Spec.HAPriority, c.Spec.AllShared(), c.Replica.Node, c.Spec.Fallback
+	_, cl.stays = scheduler.DepartureOf(c, c.Spec.Fallback)
+	if cl.failsOver = c.Spec.HA && cl.runs; cl.failsOver {
+		a.taken.failsOver++
+	}
+	if c.Spec.HA && c.State != cluster.ContainerRunning && c.Failed != c.RunGen && !c.Failover.At.IsZero() {
+		a.taken.starts[c.CTID] = c.Failover.At
+	}
+	if a.taken.on[cl.node] == nil {
+		a.taken.on[cl.node] = map[string]bool{}
+	}
+	a.taken.by[c.CTID], a.taken.on[cl.node][c.CTID] = cl, true
+}
+
+// Starts counts, for each node, the containers that failovers have given it within some time, and that it has not started yet.
+func (tx *Txn) Starts(now time.Time, within time.Duration) map[string]int {
+	n := map[string]int{}
+	for ctid, at := range tx.a.taken.starts {
+		if !cluster.Come(at.Add(within), now, within) {
+			n[tx.a.taken.by[ctid].node]++
+		}
+	}
+	return n
 }
 
 // remove removes a container.
@@ -134,6 +180,10 @@ func (a *Allocator) release(ctid string) {
 		return
 	}
 	delete(a.taken.by, ctid)
+	delete(a.taken.on[cl.node], ctid)
+	if delete(a.taken.starts, ctid); cl.failsOver {
+		a.taken.failsOver--
+	}
 	a.taken.disk[cl.node] -= cl.disk
 	a.taken.records[cl.node] -= cl.record
 	if cl.slot >= 0 {

@@ -1,12 +1,15 @@
 package placement
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/load"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -20,6 +23,9 @@ const (
 
 // Measure takes new figures of the real load, a part at a time.
 func (a *Allocator) Measure(figures load.Snapshot) {
+	if a.mirror != nil {
+		defer a.mirror.Measure(figures)
+	}
 	a.mu.Lock()
 	a.figures = figures
 	a.mu.Unlock()
@@ -36,7 +42,7 @@ func (a *Allocator) Measure(figures load.Snapshot) {
 		a.mu.Lock()
 		for _, name := range names {
 			if n, ok := a.at.Nodes().Get(name); ok {
-				a.model.SetNode(a.node(n))
+				a.setHost(a.node(n))
 			}
 		}
 		a.mu.Unlock()
@@ -61,15 +67,15 @@ func (a *Allocator) Snapshot(st *store.State, figures load.Snapshot, of func(loa
 	joins, _ := st.Settings().Get(cluster.SettingNewContainers)
 	s.Defaults = scheduler.Defaults{Layout: layout.Layout.Stored(), Network: joins.Network}
 	seen, _ := a.reports.Snapshot()
-	for i := range s.Nodes {
-		s.Nodes[i].DiskFree = diskFree(seen, s.Nodes[i].Name)
-	}
+	set, memory := record.Placement(st), make(map[string]scheduler.Container, len(cts))
 	claimed := map[string]string{}
 	for c, to := range pendingMoves(st) {
 		claimed[c.CTID] = to
 	}
-	for i, record := range cts { // they come first, in this order
-		c := s.Containers[i].Using(record, diskUsed(seen, record))
+	for i, stored := range cts { // they come first, in this order
+		c := s.Containers[i].Using(stored, diskUsed(seen, stored))
+		c.Need.MemoryBytes, c.Load.Memory = set.Guarantee(stored.Spec), float64(a.memoryOf(stored, seen.Nodes[c.Node], set))
+		memory[c.ID] = c
 		if to, ok := claimed[c.ID]; ok {
 			s.Containers = append(s.Containers, reservation(c, to))
 			c = c.Claimed("is to be moved by a maintenance job")
@@ -84,5 +90,21 @@ func (a *Allocator) Snapshot(st *store.State, figures load.Snapshot, of func(loa
 		return out
 	}
 	s.Measure(each(figures.Containers), each(figures.Whole))
+	for i := range s.Containers {
+		c := &s.Containers[i]
+		ctid, _, _ := strings.Cut(c.ID, "@") // a reservation takes what its container does
+		if own, ok := memory[ctid]; ok {
+			c.Need.MemoryBytes, c.Load.Memory = own.Need.MemoryBytes, own.Load.Memory
+		}
+	}
+	var most scheduler.Load
+	for i, n := range s.Nodes {
+		s.Nodes[i] = reported(n, seen.Nodes[n.Name])
+		most.Disk, most.Net = max(most.Disk, s.Nodes[i].Full.Disk), max(most.Net, s.Nodes[i].Full.Net)
+	}
+	for i := range s.Nodes { // one that has never been busy would else seem to take any load
+		full := &s.Nodes[i].Full
+		full.Disk, full.Net = cmp.Or(full.Disk, most.Disk), cmp.Or(full.Net, most.Net)
+	}
 	return s
 }

@@ -61,7 +61,7 @@ func (tx *Txn) Unplan(ctid string) {
 
 // AssumeNode makes the scheduler see n for the rest of the transaction without writing it.
 func (tx *Txn) AssumeNode(n cluster.Node) {
-	tx.a.model.SetNode(tx.a.node(n))
+	tx.a.setHost(tx.a.node(n))
 	if tx.a.planned.nodes == nil {
 		tx.a.planned.nodes = map[string]cluster.Node{}
 	}
@@ -77,7 +77,7 @@ func (a *Allocator) plan(c cluster.Container, node string) {
 func (a *Allocator) syncPlanned(st *store.State) {
 	for name := range a.planned.nodes {
 		if n, ok := a.at.Nodes().Get(name); ok {
-			a.model.SetNode(a.node(n))
+			a.setHost(a.node(n))
 		}
 	}
 	a.planned.nodes = nil

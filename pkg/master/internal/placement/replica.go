@@ -54,7 +54,7 @@ func (tx *Txn) PlaceReplica(c *cluster.Container) error {
 	start.Rules.Affinity, start.Requires.Tasks = nil, false
 	hold, model := start, tx.a.model
 	hold.Need, hold.Rules.AntiAffinity = cluster.Resources{DiskBytes: start.Need.DiskBytes}, nil
-	hold.Requires.Paths = nil
+	hold.Requires.Paths, hold.Load.Memory = nil, 0
 	var err error
 	if node != "" {
 		err = model.Check(hold, node)

@@ -32,7 +32,8 @@ var room = exchange(func(c *call, q CapacityQuery) (none capacity.Room, err erro
 		return none, err
 	}
 	return whatIf(c, func(snap scheduler.Snapshot) (capacity.Room, error) {
-		return capacity.For(snap, spec, given, maxCount), nil
+		set, err := c.server.cfg.Client.Placement(c.ctx)
+		return capacity.For(snap, set.Settings, spec, given, maxCount), err
 	})
 })
 

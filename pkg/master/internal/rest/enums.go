@@ -36,6 +36,8 @@ var enums = []enum{
 	enumOf(cluster.CopyCreating, cluster.CopyStopped, cluster.CopyRunning, cluster.CopyFrozen, cluster.CopyStaged, cluster.CopyRetired,
 		cluster.CopyFailed, cluster.CopyDeclined, cluster.CopyUnknown),
 	enumOf(cluster.LayoutDir, cluster.LayoutImage),
+	enumOf(cluster.StuckByRoom, cluster.StuckByRules, cluster.StuckByCPU, cluster.StuckByKernel, cluster.StuckByBlockers, cluster.StuckByNodes,
+		cluster.StuckByReplica, cluster.StuckByFailover),
 	enumOf(cluster.Problem, cluster.Note),
 	enumOf(cluster.GossipAlive, cluster.GossipSuspect, cluster.GossipAbsent),
 	enumOf(cluster.JobPlanned, cluster.JobQueued, cluster.JobRunning, cluster.JobDone, cluster.JobFailed, cluster.JobCancelled),

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failover"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -27,7 +28,7 @@ type encoding struct {
 // directive works out everything that the cluster wants of one node: a pure function of the records and of what was reported. The
 // lease (ack, term, times) is the session's part.
 func directive(st *store.State, node string, seen Snapshot, encoded encodings) (*vzpb.Directive, error) {
-	d := &vzpb.Directive{Complete: true, AgentsFormat: int32(agentsFormat(st))}
+	d := &vzpb.Directive{Complete: true, AgentsFormat: int32(agentsFormat(st)), RamGuarantee: int32(record.Placement(st).RAMGuarantee)}
 	if n, ok := st.Nodes().Get(node); ok {
 		d.Parked = n.Parked
 	}

@@ -161,7 +161,11 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		out.Templates[d] = true
 	}
 	if h := r.Host; h != nil {
-		out.Used = &cluster.HostUsage{CPUNanos: h.CpuNs, MemoryBytes: h.MemoryBytes, NetBytes: h.NetBytes, DiskBytes: h.DiskBytes, CPUWaitNanos: h.CpuWaitNs}
+		out.Used = &cluster.HostUsage{CPUNanos: h.CpuNs, MemoryBytes: h.MemoryBytes, NetBytes: h.NetBytes, DiskBytes: h.DiskBytes, CPUWaitNanos: h.CpuWaitNs,
+			MemoryTotal: h.MemoryTotalBytes, DiskCapacity: h.DiskCapacityBps, NetCapacity: h.NetCapacityBps}
+		if h.MemoryPressure > 0 { // and so a number
+			out.Used.MemoryPressure = min(h.MemoryPressure, 1)
+		}
 	}
 	out.essence = essence(r) + out.Replicas.essence()
 	return out, nil

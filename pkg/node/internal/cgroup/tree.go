@@ -31,6 +31,7 @@ type Tree struct {
 	parent     string
 	oldParents []string // under which a previous agent started containers
 	nested     sync.Map // bool by CTID: see Nested
+	protected  protection
 }
 
 // Open prepares the delegated subtree, if that is the parent. existing has, by CTID, the cgroups of the containers that run.

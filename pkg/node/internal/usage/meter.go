@@ -26,6 +26,7 @@ type Meters struct {
 	accounts   sync.Map // *account.Account by CTID
 	inspectors sync.Map // *inspector, likewise
 	disk       diskMeter
+	strain     strain
 }
 
 // New has the counters of a container booked whenever it ends.

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -38,8 +40,8 @@ const (
 	again = 2 * time.Second
 )
 
-// byPriority is the order in which containers are started elsewhere.
-func byPriority(a, b cluster.Container) int {
+// ByPriority is the order in which containers are started elsewhere.
+func ByPriority(a, b cluster.Container) int {
 	return cmp.Or(cmp.Compare(b.Spec.HAPriority, a.Spec.HAPriority), cmp.Compare(len(a.CTID), len(b.CTID)), cmp.Compare(a.CTID, b.CTID))
 }
 
@@ -48,8 +50,12 @@ func (ctl *Controller) Failovers(st *store.State, seen session.Snapshot, now tim
 	if meta, _ := st.Meta(); meta.HA.Disarmed {
 		return nil, time.Time{}
 	}
+	offline := map[string]bool{}
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return n.State == cluster.NodeOffline }) {
+		offline[n.Name] = true
+	}
 	var down []cluster.Container
-	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.HA }) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.HA && (offline[c.Node] || c.Missing) }) {
 		owner, _ := st.Nodes().Get(c.Node)
 		yes, w := ctl.doomed(c, owner, record.OpenMigration(st.Migrations(), c), seen, now)
 		wake = reconcile.Soonest(wake, w)
@@ -64,15 +70,16 @@ func (ctl *Controller) Failovers(st *store.State, seen session.Snapshot, now tim
 		slog.Error("no fail-over", "voters", n, "needed", cluster.MinVoters, "err", err)
 		return nil, reconcile.Soonest(wake, now.Add(10*again))
 	}
-	slices.SortFunc(down, byPriority)
+	slices.SortFunc(down, ByPriority)
+	p := &pass{Controller: ctl, down: down, seen: seen, now: now}
 	for _, c := range down {
-		step := reconcile.Step{What: "fail-over of container " + c.CTID, Reserve: func(tx *placement.Txn) (func(), error) { return ctl.failOverTx(tx, c.CTID, seen, now) }}
+		step := reconcile.Step{What: "fail-over of container " + c.CTID, Reserve: func(tx *placement.Txn) (func(), error) { return p.failOver(tx, c.CTID) }}
 		if owner, _ := st.Nodes().Get(c.Node); owner.State == cluster.NodeOffline {
 			step.Fence = map[string]time.Time{c.Node: seen.LastHeard(c.Node)}
 		}
 		steps = append(steps, step)
 	}
-	return steps, reconcile.Soonest(wake, now.Add(again))
+	return append(steps, reconcile.Step{What: "room for fail-overs", Reserve: p.makeRoom}), reconcile.Soonest(wake, now.Add(again))
 }
 
 // doomed is [failover.Doomed]. A node that has confirmed that it lacks the container is as good as long dead.
@@ -88,7 +95,8 @@ func (ctl *Controller) doomed(c cluster.Container, owner cluster.Node, m *cluste
 	return yes, wake
 }
 
-func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.Snapshot, now time.Time) (func(), error) {
+func (p *pass) failOver(tx *placement.Txn, ctid string) (func(), error) {
+	ctl, seen, now := p.Controller, p.seen, p.now
 	c, ok := tx.Containers().Get(ctid)
 	if !ok || tx.Meta().HA.Disarmed {
 		return nil, nil
@@ -97,13 +105,13 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 	if yes, _ := ctl.doomed(c, owner, record.OpenMigration(tx.Migrations(), c), seen, now); !yes {
 		return nil, nil
 	}
-	to, p, err := ctl.automatic(tx, c, seen, now)
+	to, from, relaxed, err := p.automatic(tx, c)
 	if rpcerr.Refused(err) {
 		why := fmt.Sprintf("its node %s died, and no other can start it now: %v", c.Node, err)
 		if c.Missing {
 			why = fmt.Sprintf("%s. No other node starts it: %v", record.MissingFiles(c), err)
 		}
-		if c.Reason == why {
+		if withoutDigits(c.Reason) == withoutDigits(why) { // how much memory is short changes all the time
 			return nil, nil
 		}
 		record.Explain(&c, cluster.CodeContainerDown, why)
@@ -115,7 +123,8 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 		return nil, err
 	}
 	was := c
-	Give(&c, to, &p, seen, now)
+	Give(&c, to, &from, seen, now)
+	c.Failover.Relaxed = relaxed
 	if err := ctl.Store(tx, c, now); err != nil {
 		return nil, err
 	}
@@ -125,17 +134,13 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 	}
 	return func() {
 		slog.Warn("fail-over", "ctid", ctid, "from", was.Node, "to", c.Node, "epoch", c.Epoch, "priority", c.Spec.HAPriority,
-			"silent_for", now.Sub(seen.LastHeard(was.Node)), "term", ctl.Term, "data", p.Data())
+			"silent_for", now.Sub(seen.LastHeard(was.Node)), "term", ctl.Term, "data", from.Data(), "relaxed", relaxed)
 		_ = failpoint.After(ctx, failpoint.LeaderFailover) // stored is stored
 	}, nil
 }
 
-// automatic chooses where, and from what, the masters start c of their own accord.
-func (ctl *Controller) automatic(tx *placement.Txn, c cluster.Container, seen session.Snapshot, now time.Time) (to cluster.Node, p failover.Promotion, err error) {
-	if p, err = unattended(tx.State(), c, seen, now, ctl.Leases); err == nil {
-		to, err = tx.Choose(placement.Request{Container: c, Node: p.To, Exclude: busy(tx, now)})
-	}
-	return to, p, err
+func withoutDigits(text string) string {
+	return strings.Join(strings.FieldsFunc(text, unicode.IsDigit), "0")
 }
 
 // Give makes c another node's, with the files that [Source] has found.
@@ -160,26 +165,4 @@ func (ctl *Controller) Store(tx *placement.Txn, c cluster.Container, now time.Ti
 	}
 	tx.PutContainer(c)
 	return nil
-}
-
-// busy lists the nodes that take no further start now.
-func busy(tx *placement.Txn, now time.Time) map[string]string {
-	out := map[string]string{}
-	for node, n := range startsUnderWay(tx.Tx, now) {
-		if n >= MaxStarts {
-			out[node] = "busy with other starts"
-		}
-	}
-	return out
-}
-
-// startsUnderWay counts, for each node, the containers that it was given by fail-overs and has not started yet.
-func startsUnderWay(tx *store.Tx, now time.Time) map[string]int {
-	n := map[string]int{}
-	for c := range tx.Containers().All() {
-		if c.Spec.HA && c.State != cluster.ContainerRunning && c.Failed != c.RunGen && !cluster.Come(c.Failover.At.Add(startingFor), now, startingFor) {
-			n[c.Node]++
-		}
-	}
-	return n
 }

@@ -52,14 +52,18 @@ func (ctl *Controller) retryTx(tx *placement.Txn, ctid string, seen session.Snap
 	case failover.Failed(c):
 		failover.Leave(&c, now)
 	case failover.Leaving(c) && hasLetGo(c, seen.Nodes[c.Node]) && failover.Due(c, now):
+		defer tx.Rescue(placement.Leeway{Stay: true})()
 		to, err := nextTarget(tx, c, now)
-		if rpcerr.Refused(err) {
+		if rpcerr.Refused(err) || err == nil && tx.WayTo(ctid, to.Name).Waits {
 			return nil, nil
 		}
 		if err != nil {
 			return nil, err
 		}
 		failover.Again(&c, to)
+		if relaxed := tx.WayTo(ctid, to.Name).Relaxed; len(relaxed) > 0 {
+			c.Failover.Relaxed = relaxed
+		}
 	default:
 		return nil, nil
 	}

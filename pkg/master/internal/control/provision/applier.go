@@ -48,6 +48,7 @@ type Call struct {
 	Method, Key, Hash string
 	Requests          []Request
 	DryRun            bool
+	Starts            bool     // they are going to be started
 	Yielding          []string // MAC addresses that may answer for the new addresses
 	Voters            int      // masters that vote, if high availability is asked for
 	Caller            record.Caller
@@ -56,6 +57,7 @@ type Call struct {
 	done chan struct{} // closed when what follows is final
 
 	Made     []cluster.Container
+	Warnings []string // see [placement.Txn.Guard]
 	Object   string
 	Replayed bool
 	State    *store.State
@@ -173,7 +175,7 @@ func (ctl *Controller) decision(batch []*Call) func(tx *placement.Txn) error {
 	return func(tx *placement.Txn) error {
 		now := time.Now().UTC()
 		for _, c := range batch {
-			c.Made, c.Replayed, c.err = nil, false, nil
+			c.Made, c.Warnings, c.Replayed, c.err = nil, nil, false, nil
 			c.Object, c.Replayed, c.err = record.Once(tx.Tx, c.Method, c.Key, c.Hash, c.Caller, now, func() (string, error) { return ctl.make(tx, c, now) })
 		}
 		return nil

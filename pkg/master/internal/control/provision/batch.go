@@ -24,19 +24,19 @@ const (
 	retryPeriod = 5 * time.Second
 )
 
-// CheckBatch places every member of b on trial and returns them. It writes nothing.
-func (ctl *Controller) CheckBatch(tx *placement.Txn, b cluster.Batch, voters int, now time.Time) ([]cluster.Container, error) {
+// CheckBatch places every member of b on trial and returns them, with the warnings of [placement.Txn.Guard]. It writes nothing.
+func (ctl *Controller) CheckBatch(tx *placement.Txn, b cluster.Batch, voters int, now time.Time) (members []cluster.Container, warnings []string, err error) {
 	if err := record.RequireFormat(tx.State(), cluster.Format4, "batches"); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	trial := &Call{DryRun: true, Voters: voters}
+	trial := &Call{DryRun: true, Voters: voters, Starts: b.Start}
 	for i := range b.Count {
 		trial.Requests = append(trial.Requests, Request{Name: b.Member(i + 1), On: b.On, Spec: b.Spec})
 	}
 	if _, err := ctl.make(tx, trial, now); !errors.Is(err, record.ErrDryRun) {
-		return nil, err
+		return nil, nil, err
 	}
-	return trial.Made, nil
+	return trial.Made, trial.Warnings, nil
 }
 
 // BeginBatch stores a batch that has passed CheckBatch, together with its first members.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/diag"
@@ -56,8 +57,15 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 		if err != nil {
 			return "", err
 		}
-		tx.Hold(ct)
 		c.Made = append(c.Made, ct)
+		tx.Hold(c.asStarted(ct))
+	}
+	after := make([]cluster.Container, len(c.Made))
+	for i, ct := range c.Made {
+		after[i] = c.asStarted(ct)
+	}
+	if c.Warnings, err = tx.Guard(after...); err != nil {
+		return "", err
 	}
 	if c.Then != nil {
 		if err := c.Then(tx.Tx, &c.Made[0]); err != nil {
@@ -69,12 +77,24 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 	}
 	for i, ct := range c.Made {
 		tx.Containers().Put(ct)
-		restorePorts(tx, ct, c.Requests[i])
+		r := c.Requests[i]
+		if r.Task.Kind != "" { // its caller gets no other answer than the task
+			r.Notes = slices.Concat(r.Notes, c.Warnings)
+		}
+		restorePorts(tx, ct, r)
 		if _, known := tx.State().Gone().Get(ct.CTID); known {
 			tx.Gone().Delete(ct.CTID)
 		}
 	}
 	return c.Made[0].CTID, nil
+}
+
+// asStarted is what placement has to count of a new container.
+func (c *Call) asStarted(ct cluster.Container) cluster.Container {
+	if c.Starts {
+		ct.Want = cluster.WantRunning
+	}
+	return ct
 }
 
 // newContainer builds and places one record.

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,6 +48,8 @@ type balancer struct {
 	judge     balance.Judge // of the loop alone
 	screening Screening     // likewise
 
+	hopeless int // likewise: so many nodes were short of memory when no move was found for them
+
 	mu      sync.Mutex
 	verdict balance.Decision // without its plan
 	looked  time.Time
@@ -84,11 +87,15 @@ func Settings(st *store.State) cluster.Rebalance {
 func (ctl *Controller) Watch(ctx context.Context) error {
 	measured := ctl.Since
 	period := pace(ctl.LoadWindow).look()
-	for {
-		if err := wait.Sleep(ctx, period); err != nil {
+	for tick := 1; ; tick++ {
+		if err := wait.Sleep(ctx, period/memoryLooks); err != nil {
 			return err
 		}
 		now := time.Now()
+		if tick%memoryLooks != 0 {
+			ctl.glance(ctx, now)
+			continue
+		}
 		ctl.Meter.Forget(now.Add(-2 * time.Minute))
 		if now.Sub(measured) >= placement.MeasurePeriod {
 			ctl.Measured(ctl.Meter.Snapshot())
@@ -96,6 +103,51 @@ func (ctl *Controller) Watch(ctx context.Context) error {
 		}
 		ctl.look(ctx, now)
 	}
+}
+
+// glance looks only at the memory, between two looks.
+func (ctl *Controller) glance(ctx context.Context, now time.Time) {
+	st := ctl.State()
+	if set := Settings(st); set.Mode == cluster.RebalanceAuto && record.Format(st) >= cluster.Format2 {
+		if short := ctl.short(st); urgency(short) > ctl.balance.hopeless {
+			ctl.lookAtMemory(ctx, st, set, short, now)
+		}
+	}
+}
+
+// urgency counts a critical node twice.
+func urgency(short map[string]placement.Memory) (n int) {
+	for _, m := range short {
+		if n++; m.Share() >= cluster.MemoryCritical {
+			n++
+		}
+	}
+	return n
+}
+
+// lookAtMemory tells whether a plan takes care of the nodes that are short of it. An automatic one for another cause gives way.
+func (ctl *Controller) lookAtMemory(ctx context.Context, st *store.State, set cluster.Rebalance, short map[string]placement.Memory, now time.Time) bool {
+	if ctl.balance.hopeless = 0; len(short) == 0 {
+		return false
+	}
+	for p := range st.Plans().Where(func(p *cluster.Plan) bool { return p.State == cluster.PlanRunning }) {
+		if !p.Auto || slices.ContainsFunc(p.Steps, func(s cluster.PlanStep) bool {
+			_, hot := short[s.From]
+			return hot && (s.State == cluster.StepWaiting || s.State == cluster.StepMoving)
+		}) {
+			return false
+		}
+	}
+	v := ctl.View(st, set, placement.Mean, now)
+	plan := ctl.Screened(ctx, st, &ctl.balance.screening, v, func(v balance.View) *scheduler.Plan { return relieve(st, v, short, now) })
+	if plan == nil || len(plan.Moves) == 0 {
+		ctl.balance.hopeless = urgency(short)
+		return false
+	}
+	ctl.balance.judge = balance.Judge{}
+	ctl.balance.say(shortage(short), now)
+	ctl.adopt(ctx, st, v, plan, shortage(short), now)
+	return true
 }
 
 // look judges the balance once.
@@ -110,8 +162,19 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	case record.Format(st) < cluster.Format2:
 		ctl.balance.say("not all masters support plans yet: upgrade them", now)
 		return
-	case now.Sub(ctl.Since) < pace.first():
-		ctl.balance.note(balance.Decision{Verdict: "the leader is new and is collecting load data", Until: ctl.Since.Add(pace.first())}, now)
+	}
+	short := ctl.short(st)
+	if ctl.lookAtMemory(ctx, st, set, short, now) {
+		return
+	}
+	note := func(d balance.Decision) {
+		if ctl.balance.hopeless > 0 {
+			d.Verdict = shortage(short) + ", and no move that is allowed now would help; besides: " + strings.TrimPrefix(d.Verdict, "in balance; ")
+		}
+		ctl.balance.note(d, now)
+	}
+	if now.Sub(ctl.Since) < pace.first() {
+		note(balance.Decision{Verdict: "the leader is new and is collecting load data", Until: ctl.Since.Add(pace.first())})
 		return
 	}
 	for p := range st.Plans().All() {
@@ -121,7 +184,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		}
 		if p.Auto && p.State == cluster.PlanDone && !allFailed(p) && !cluster.Come(p.Changed.Add(pace.settling()), now, pace.settling()) {
 			ctl.balance.judge = balance.Judge{}
-			ctl.balance.note(balance.Decision{Verdict: "the load is settling after plan " + p.ID, Until: p.Changed.Add(pace.settling())}, now)
+			note(balance.Decision{Verdict: "the load is settling after plan " + p.ID, Until: p.Changed.Add(pace.settling())})
 			return
 		}
 	}
@@ -130,20 +193,34 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	var d balance.Decision
 	judge := ctl.balance.judge
 	plan := ctl.Screened(ctx, st, &ctl.balance.screening, v, func(v balance.View) *scheduler.Plan {
-		ctl.balance.judge = judge // planning again is not another look
-		d = ctl.balance.judge.Look(v)
-		return d.Plan
+		p := ctl.sparing(ctx, v, nil, func(v balance.View) *scheduler.Plan {
+			ctl.balance.judge = judge // planning again is not another look
+			d = ctl.balance.judge.Look(v)
+			return d.Plan
+		})
+		if (p == nil || len(p.Moves) == 0) && v.Maintenance == "" {
+			if p = replay(v, ctl.restoring(ctx, v, v.History.Fixed, set.Budget-v.History.Moved)); p != nil {
+				const cause = "failovers would have to wait for other containers to move"
+				d = balance.Decision{Verdict: cause, Cause: cause}
+			}
+		}
+		return p
 	})
-	ctl.balance.note(d, now)
+	note(d)
 	if plan == nil || len(plan.Moves) == 0 {
 		ctl.withdraw(ctx, st, now)
 		return
 	}
-	p := Record(plan, now)
+	ctl.adopt(ctx, st, v, plan, d.Cause, now)
+}
+
+// adopt stores a plan of the cluster's own, to run or as advice.
+func (ctl *Controller) adopt(ctx context.Context, st *store.State, v balance.View, plan *scheduler.Plan, cause string, now time.Time) {
+	p, set := Record(plan, now), v.Settings
 	ctl.balance.screening.Warn(&p, plan)
 	markOneWay(st, &p)
 	p.Nodes = Effect(st, v.Snapshot, p.Steps)
-	p.Auto, p.Cause, p.State = true, d.Cause, cluster.PlanAdvised
+	p.Auto, p.Cause, p.State = true, cause, cluster.PlanAdvised
 	if set.Mode == cluster.RebalanceAuto {
 		p.State = cluster.PlanRunning
 	}
@@ -152,6 +229,14 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	}
 	if err := ctl.Commit(ctx, reconcile.Step{What: "rebalancing plan", Do: func(tx *store.Tx) (func(), error) {
 		p.ID = strconv.FormatUint(tx.Next(PlanCounter), 10)
+		for other := range tx.Plans().All() {
+			if other.State == cluster.PlanRunning && (!other.Auto || p.State != cluster.PlanRunning) {
+				return nil, nil // it has begun meanwhile, or was approved
+			} else if other.State == cluster.PlanRunning {
+				Finish(&other, cluster.PlanStopped, diag.Say(cluster.CodeSuperseded, "a node is short of memory"), now)
+				tx.Plans().Put(other)
+			}
+		}
 		Supersede(tx, "replaced by a newer plan", now)
 		tx.Plans().Put(p)
 		return func() {

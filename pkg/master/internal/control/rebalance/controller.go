@@ -33,6 +33,9 @@ type Controller struct {
 	Since      time.Time           // start of the term
 	LoadWindow time.Duration
 	Snapshot   func(*store.State, load.Snapshot, func(load.Figures) cluster.Load) scheduler.Snapshot
+	Reports    placement.Reports
+	Preview    func(context.Context, func(*placement.Txn) error) error
+	Room       func(context.Context) map[string][]scheduler.Step // by node: the moves that its failover would wait for
 
 	balance balancer
 }

@@ -1,7 +1,9 @@
 package rebalance
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -26,10 +28,20 @@ func (ctl *Controller) Propose(ctx context.Context, st *store.State, maxMoves in
 	var screening Screening
 	whyNot := ""
 	moves := ctl.Screened(ctx, st, &screening, v, func(v balance.View) *scheduler.Plan {
-		o := scheduler.Options{Seed: v.Seed, MaxMoves: maxMoves, Stop: v.Stop, Cost: balance.Cost(v.History)}
-		p := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof), o)
-		if len(p.Moves) == 0 {
-			whyNot = balance.WhyNoMoves(v.Snapshot, prof, o)
+		first := ctl.restoring(ctx, v, nil, cmp.Or(maxMoves, maxSteps))
+		if len(first) > 0 && len(first) == maxMoves {
+			return replay(v, first)
+		}
+		p := ctl.sparing(ctx, v, first, func(v balance.View) *scheduler.Plan {
+			o := scheduler.Options{Seed: v.Seed, MaxMoves: max(maxMoves-len(first), 0), Stop: v.Stop, Cost: balance.Cost(v.History)}
+			p := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof), o)
+			if whyNot = ""; len(p.Moves)+len(first) == 0 {
+				whyNot = balance.WhyNoMoves(v.Snapshot, prof, o)
+			}
+			return p
+		})
+		if room := replay(v, first); room != nil {
+			p.Before, p.Moves = room.Before, slices.Concat(room.Moves, p.Moves)
 		}
 		return p
 	})

@@ -48,6 +48,7 @@ type Planner struct {
 	AcceptOlder bool
 	Seen        session.Snapshot
 	Now         time.Time
+	Leeway      placement.Leeway // see [placement.Txn.Rescue]
 	// Allowed refuses a step of [Planner.Plan] that the caller may not take. It may be nil.
 	Allowed func(cluster.Container, Takeover) error
 }
@@ -57,6 +58,7 @@ type Planner struct {
 func (p Planner) Plan(tx *placement.Txn, node string, from map[string]string) []cluster.RecoveryStep {
 	n, _ := tx.State().Nodes().Get(node)
 	steps := []cluster.RecoveryStep{}
+	defer tx.Rescue(p.Leeway)()
 	bound := func(c cluster.Container) int { return min(len(c.Replica.Nodes()), 1) }
 	for _, c := range slices.SortedFunc(tx.State().ContainersOn(node), func(a, b cluster.Container) int {
 		return cmp.Or(bound(b)-bound(a), b.Spec.HAPriority-a.Spec.HAPriority, cmp.Compare(b.Spec.BootOrder, a.Spec.BootOrder), len(a.CTID)-len(b.CTID), cmp.Compare(a.CTID, b.CTID))
@@ -69,10 +71,15 @@ func (p Planner) Plan(tx *placement.Txn, node string, from map[string]string) []
 			err = p.Allowed(c, t)
 		}
 		t.notePaths(tx.State())
+		t.noteWay(tx)
 		step := t.RecoveryStep
 		if err != nil {
 			step = cluster.RecoveryStep{FailoverPlan: cluster.FailoverPlan{Age: -1, Loss: -1}, Problem: rpcerr.Message(err), Diagnostic: diag.Of(err)}
 		} else {
+			for _, s := range t.way.Room {
+				other, _ := tx.State().Containers().Get(s.Container)
+				tx.HoldOn(other, s.To)
+			}
 			c.Node, c.Spec, c.Replica = step.To, t.next.Spec, cluster.Replica{}
 			tx.Hold(c)
 		}

@@ -29,6 +29,7 @@ type Takeover struct {
 	restored  bool               // the records were, and it was not adopted before
 	found     bool               // its adoption is all that it needs
 	copies    []takeover.Copy
+	way       placement.Way
 }
 
 // Planned is the container as its new node would get it.
@@ -40,6 +41,7 @@ func (t Takeover) Planned() cluster.Container {
 // Failover plans that c goes on from the copy that from names. Without a name that is the newest of its present files on other nodes or on
 // shared storage. It writes nothing.
 func (p Planner) Failover(tx *placement.Txn, c cluster.Container, from string) (Takeover, error) {
+	defer tx.Rescue(p.Leeway)()
 	t, err := p.begin(tx, c, from != "")
 	if err == nil && from != "" {
 		t, err = p.named(tx, t, from)
@@ -49,6 +51,7 @@ func (p Planner) Failover(tx *placement.Txn, c cluster.Container, from string) (
 		}
 	}
 	t.notePaths(tx.State())
+	t.noteWay(tx)
 	return t, cannot(c, err)
 }
 
@@ -66,10 +69,12 @@ func (t *Takeover) notePaths(st *store.State) {
 
 // Restore is Failover for a backup that need not be c's own, and with the choice of a node.
 func (p Planner) Restore(tx *placement.Txn, c cluster.Container, b cluster.StoredBackup, on string) (Takeover, error) {
+	defer tx.Rescue(p.Leeway)()
 	t, err := p.begin(tx, c, false)
 	if err == nil {
 		err = cmp.Or(t.refuseOthers(), p.restore(tx, &t, b, on))
 	}
+	t.noteWay(tx)
 	return t, cannot(c, err)
 }
 
@@ -206,6 +211,9 @@ func (p Planner) Store(tx *placement.Txn, t Takeover, hostOff bool) error {
 		if left := p.HA.Leases.Takeover() - p.Now.Sub(p.Seen.LastHeard(node)); left > 0 && !c.Recovering() {
 			return rpcerr.RefuseForNow("container %s: the lease of its node %s may not have expired; retry in %v", record.Label(c), node, left.Round(time.Second))
 		}
+	}
+	if err := t.lacksRoom(); err != nil {
+		return err
 	}
 	if was, _ := tx.Containers().Get(c.CTID); t.restored {
 		lifecycle.StoreRuling(tx.Tx, was, t.migration, now)
