@@ -30,6 +30,7 @@ tests:
       - {series: 'vzcluster_container_replica_age_seconds{job="vzcluster",ctid="101"}', values: 900x20}
       - {series: 'vzcluster_container_replica_stale{job="vzcluster",ctid="101"}', values: 1x20}
       - {series: 'vzcluster_container_replica_ready{job="vzcluster",ctid="101"}', values: 0x20}
+      - {series: 'vzcluster_node_failover_stuck{job="vzcluster",node="n1",cause="room"}', values: 3x20}
       - {series: 'vzcluster_migrations_total{job="vzcluster",outcome="lost"}', values: 0 1x19}
       - {series: 'vzcluster_migrations_total{job="vzcluster",outcome="failed"}', values: 0 4x19}
       - {series: 'vzcluster_migration_frozen_seconds_bucket{job="vzcluster",le="2.5"}', values: 0 1x19}
@@ -45,6 +46,7 @@ tests:
           - {labels: '{alertname="VzclusterContainerFailed"}', value: 1}
           - {labels: '{alertname="VzclusterReplicaStale"}', value: 1}
           - {labels: '{alertname="VzclusterReplicaMissing"}', value: 1}
+          - {labels: '{alertname="VzclusterNoFailover"}', value: 1}
           - {labels: '{alertname="VzclusterMigrationStuck"}', value: 1}
           - {labels: '{alertname="VzclusterMigrationLostMemory"}', value: 1}
           - {labels: '{alertname="VzclusterMigrationsFailing"}', value: 1}

@@ -15,7 +15,8 @@ func TestRules(t *testing.T) {
 		ok   bool
 	}{
 		{"none", Rules{}, true},
-		{"all", Rules{"db", []string{"disk=ssd", "rack!=r1"}, []string{"a"}, []string{"web", "web@rack"}, []string{"web@rack"}}, true},
+		{"all", Rules{"db", []string{"disk=ssd", "rack!=r1"}, []string{"a"}, []string{"web", "web@rack"}, []string{"web@rack"}, []string{"disk=nvme"}}, true},
+		{"no preference", Rules{Prefer: []string{"disk"}}, false},
 		{"pool", Rules{Pool: "a b"}, false},
 		{"no condition", Rules{Constraints: []string{"disk"}}, false},
 		{"empty value", Rules{Constraints: []string{"disk="}}, false},
