@@ -78,7 +78,7 @@ func TestRefusalsAreTyped(t *testing.T) {
 func TestRebalanceSaysWhyNothingMoves(t *testing.T) {
 	withClient(t, 1, []string{"n1", "n2", "n3"}, func(w *world, c vzpb.ClusterClient) {
 		w.succeeds(c.CreateBatch(w.ctx, &vzpb.CreateBatchRequest{OpKey: w.opKey(), Name: "ct", On: "n1", Count: 91, Start: true,
-			SpecJson: spec(small, func(s *cluster.Spec) { s.Resources.MemoryBytes = 32 << 20 })}))
+			SpecJson: spec(small, func(s *cluster.Spec) { s.Resources.MemoryBytes = 16 << 20 })}))
 		w.settle(5 * time.Second)
 		plan := func(gain float64) cluster.Plan {
 			r, err := c.Rebalance(w.ctx, &vzpb.RebalanceRequest{DryRun: true, MinGain: gain})

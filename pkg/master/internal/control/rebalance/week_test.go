@@ -132,8 +132,8 @@ func (f *fleet) fill(most int) (made int) {
 		if rack := rng.IntN(*weekNodes / rackSize); made%3 == 0 {
 			c.Spec.HA, c.Spec.HAPriority, c.Spec.Storage = true, rng.IntN(3), fmt.Sprint("rack", rack)
 		}
-		use := curve{limit: float64(limit), base: 0.05 + 0.2*rng.Float64(), amplitude: 0.3 * rng.Float64(), peak: 14 + 2*rng.NormFloat64(),
-			surge: time.Now().Add(time.Duration(rng.Int64N(int64(50 * 24 * time.Hour))))} // one in fifty each day
+		use := curve{limit: float64(limit), base: 0.05 + 0.2*rng.Float64(), amplitude: 0.38 * rng.Float64(), peak: 14 + 2*rng.NormFloat64(),
+			surge: time.Now().Add(time.Duration(rng.Int64N(int64(20 * 24 * time.Hour))))} // one in twenty each day
 		if rng.IntN(4) == 0 {
 			use.peak += 12
 		}
