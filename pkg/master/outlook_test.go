@@ -171,9 +171,9 @@ func TestRebalancingRestoresFailoverRoom(t *testing.T) {
 		s.rebalance(cluster.Rebalance{Mode: cluster.RebalanceAuto}, cluster.FieldMode)
 		s.settle(5 * time.Minute)
 		s.runsOn(guest, "n3")
-		s.settle(7 * time.Hour) // it may return by now, and that would be more even
-		if s.runsOn(guest, "n3"); s.outlook("n1").Failover.MakeRoom != 0 {
-			t.Errorf("%+v: %s", s.outlook("n1"), s.causes())
+		r, err = s.api.Rebalance(s.ctx, &vzpb.RebalanceRequest{DryRun: true}) // it knows no cooldown, and the way back would be more even
+		if err != nil || len(decodeJSON[cluster.Plan](t, r.Json).Steps) > 0 || s.outlook("n1").Failover.MakeRoom != 0 {
+			t.Errorf("%+v: %s, %v", s.outlook("n1"), r.GetJson(), err)
 		}
 	})
 }

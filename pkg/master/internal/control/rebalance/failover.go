@@ -14,6 +14,29 @@ import (
 // sparingRounds is how often a plan is made again without the moves that would take a failover's room.
 const sparingRounds = 4
 
+// tiny is a difference of rounding.
+const tiny = 1e-9
+
+// heatOf returns a function that moves a container in a model, and tells how much heat that adds. Only what is measured counts: a failover's
+// room comes after that, and before reservations above their high water.
+func heatOf(v balance.View) func(ctid, to string) float64 {
+	prof := balance.Profile(v.Settings)
+	for i, d := range prof.Dims {
+		if d.Name == "memory" || d.Name == "disk" {
+			prof.Dims[i].High = 0
+		}
+	}
+	m := scheduler.NewModelFor(v.Snapshot, prof)
+	return func(ctid, to string) float64 {
+		before := m.Objective().Heat
+		if c, ok := m.Container(ctid); ok {
+			c.Node = to
+			m.SetContainer(c)
+		}
+		return m.Objective().Heat - before
+	}
+}
+
 // restoring returns the moves that a failover would have to wait for, where making them now leaves more failovers ready. held are the
 // containers that must stay.
 func (ctl *Controller) restoring(ctx context.Context, v balance.View, held map[string]string, most int) (moves []scheduler.Move) {
@@ -27,6 +50,7 @@ func (ctl *Controller) restoring(ctx context.Context, v balance.View, held map[s
 			free[c.ID] = c.Node
 		}
 	}
+	heat := heatOf(v)
 	_ = ctl.Preview(ctx, func(tx *placement.Txn) error { // without it nothing moves
 		for _, dies := range slices.Sorted(maps.Keys(room)) {
 			steps, nodes := room[dies], []string{dies}
@@ -36,9 +60,14 @@ func (ctl *Controller) restoring(ctx context.Context, v balance.View, held map[s
 			if len(moves)+len(steps) > most || slices.ContainsFunc(steps, func(s scheduler.Step) bool { return free[s.Container] != s.From }) {
 				continue
 			}
-			if before := tx.Unready(nodes); !hold(tx, steps) || tx.Unready(nodes) >= before {
+			added := 0.0
+			for _, s := range steps {
+				added += heat(s.Container, s.To)
+			}
+			if before := tx.Unready(nodes); added > tiny || !hold(tx, steps) || tx.Unready(nodes) >= before {
 				for _, s := range steps {
 					tx.Release(s.Container)
+					heat(s.Container, s.From)
 				}
 				continue
 			}
@@ -78,7 +107,7 @@ func (ctl *Controller) sparing(ctx context.Context, v balance.View, first []sche
 		if p == nil {
 			return nil
 		}
-		bad := ctl.crowding(ctx, first, p)
+		bad := ctl.crowding(ctx, v, first, p)
 		if len(bad) == 0 {
 			return p
 		} else if round == sparingRounds {
@@ -91,10 +120,11 @@ func (ctl *Controller) sparing(ctx context.Context, v balance.View, first []sche
 }
 
 // crowding returns the places of the moves that would do so.
-func (ctl *Controller) crowding(ctx context.Context, first []scheduler.Move, p *scheduler.Plan) (bad []int) {
+func (ctl *Controller) crowding(ctx context.Context, v balance.View, first []scheduler.Move, p *scheduler.Plan) (bad []int) {
 	if len(p.Moves) == 0 {
 		return nil
 	}
+	heat := heatOf(v)
 	_ = ctl.Preview(ctx, func(tx *placement.Txn) error { // without it the plan stands
 		record := func(m scheduler.Move) cluster.Container {
 			c, _ := tx.State().Containers().Get(m.Container)
@@ -105,7 +135,7 @@ func (ctl *Controller) crowding(ctx context.Context, first []scheduler.Move, p *
 		}
 		was := p.Before
 		for i, m := range p.Moves[:min(len(p.Moves), maxSteps)] {
-			if needed := m.After.Debt < was.Debt-1e-9 || m.After.Heat < was.Heat-1e-9; needed {
+			if needed := heat(m.Container, m.To) < -tiny || m.After.Debt < was.Debt-tiny; needed {
 				tx.HoldOn(record(m), m.To)
 			} else if tx.TakesFailoverRoom(record(m), m.To) {
 				bad = append(bad, i)
