@@ -45,6 +45,8 @@ func TestTextsChangeWithTheirDiagnostics(t *testing.T) {
 	without := map[string]bool{ // an operator's words, and members with a single meaning
 		"rolling.go o.Reason": true, "archives.go r.NoEquivalent[i].Reason": true, "archives.go out.Warnings": true,
 		"recovery.go out.Warnings": true, "removenode.go out.Warnings": true, "storedbackups.go out.Warnings": true, "batch.go out.Warnings": true,
+		"nodes.go out.Warnings": true, "placement.go out.Warnings": true, "applier.go c.Warnings": true, "controller.go c.Warnings": true, // all are spare-lost
+		"evaluate.go sum.Reason": true, "prospect.go v.Reason": true, // they have a Cause
 	}
 	files, found := token.NewFileSet(), 0
 	for _, dir := range []string{"../../pkg/master", "../../pkg/client", "../../pkg/store", "../../cmd/vzctl-cluster/internal/containers", "../../cmd/vzctl-cluster/internal/follow",
