@@ -496,9 +496,15 @@ suites:
     tests: [TestHotNodeWithDefaults]
     needs: [lab, debian-postgres, debian-12-systemd]
     guards: [pkg/balance, pkg/master/internal/control/rebalance]
+  - name: spare
+    groups: [long]
+    minutes: 1
+    load: computes
+    packages: [./pkg/master]
+    tests: [TestSpareAgreesWithTheAnswer]
   - name: week
     groups: [long]
-    minutes: 3
+    minutes: 6
     load: computes
     packages: [./pkg/master/internal/control/rebalance]
     tests: [TestWeek]

@@ -112,10 +112,26 @@ func TestHealthCheck(t *testing.T) {
 		g.sh(t, none)
 	})
 
+	t.Run("memory", func(t *testing.T) {
+		const hog = `awk 'BEGIN { s = "x"; for (i = 0; i < 20; i++) s = s s; for (i = 0; i < %d; i++) a[i] = s i; system("%s") }'`
+		g := create(t, "busybox", "n1", "--ram", "64M", "--health-check", fmt.Sprintf(hog, 20, "true"))
+		g.sh(t, "setsid "+fmt.Sprintf(hog, 45, "touch /grown; sleep 9996")+" </dev/null >/dev/null 2>&1 &")
+		g.until(t, "test -e /grown")
+		g.wantHealth(t, cluster.HealthFailedBefore, "status 137", 0)
+		g.sh(t, "pidof awk")
+		must(t, "set", g.name, "--ram", "55M")
+		g.wantHealth(t, cluster.HealthUnknown, "too little memory", 0)
+		g.sh(t, "pidof awk")
+	})
+
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			g := create(t, release, "n1", "--health-wait", "3s")
 			g.booted(t)
+			g.sh(t, noteInode+"; echo 'while "+sameInode+"; do sleep 0.2; done; exit $1' > /ends")
+			g.sh(t, "for code in 0 1; do systemd-run --unit ends$code -p Restart=always -p RestartSec=600 sh /ends $code; done")
+			g.wantHealth(t, cluster.HealthFailed, `1 unit(s) newly failed: "ends1.service"`, 8)
+			g.sh(t, "systemctl stop ends1; systemctl reset-failed")
 			g.wantHealth(t, cluster.HealthPassed, "", 0)
 			g.sh(t, noteInode+"; echo 'while "+sameInode+"; do sleep 0.2; done; exit 1' > /fragile; systemd-run --unit fragile sh /fragile")
 			g.wantHealth(t, cluster.HealthFailed, `1 unit(s) newly failed: "fragile.service"`, 8)

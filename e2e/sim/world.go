@@ -262,7 +262,10 @@ func (w *World) boot(m *machine) {
 		}{e, health.Provide(prober)}
 	}
 	if w.replicas && !m.oldAgent {
-		cfg.Runtime = replicator{e}
+		cfg.Runtime = struct {
+			replicator
+			health.Provider
+		}{replicator{e}, health.Provide(prober)}
 	}
 	if w.lineage != nil {
 		cfg.Runtime = tasker{replicator{e}, inventory.Provide(keeper{m})}

@@ -29,6 +29,9 @@ const (
 // ErrStopped is a [Prober]'s error for a container that does not run.
 var ErrStopped = errors.New("the container does not run")
 
+// ErrFull is its error for a container so close to its limits that a check could cost it a process.
+var ErrFull = errors.New("the container has too little memory or too few processes left")
+
 // Prober is what a check needs of a container runtime.
 type Prober interface {
 	// Systemd tells whether a container runs with systemd as its init.
@@ -85,6 +88,7 @@ func After(ctx context.Context, p Prober, c cluster.Container, before cluster.Mo
 	if p == nil {
 		return noProber
 	}
+	var failed cluster.MoveHealth // the last try that could be made
 	for end := time.Now().Add(patience); wait.Sleep(ctx, Pause) == nil; {
 		found, err := try(ctx, p, c, before.FailedUnits)
 		if err == nil && found.newlyFailed != "" {
@@ -96,10 +100,14 @@ func After(ctx context.Context, p Prober, c cluster.Container, before cluster.Mo
 			return cluster.MoveHealth{State: cluster.HealthPassed, Detail: "failed before already: " + abridge(found.failedUnits)}
 		case err == nil:
 			return cluster.MoveHealth{State: cluster.HealthPassed}
+		case errors.Is(err, ErrFull) && (before.FailedBefore || !time.Now().Before(end)):
+			return cmp.Or(failed, unknown(err.Error()))
 		case before.FailedBefore:
 			return cluster.MoveHealth{State: cluster.HealthFailedBefore, Detail: err.Error()}
 		case errors.Is(err, ErrStopped) || !time.Now().Before(end):
 			return cluster.MoveHealth{State: cluster.HealthFailed, Detail: err.Error()}
+		case !errors.Is(err, ErrFull):
+			failed = cluster.MoveHealth{State: cluster.HealthFailed, Detail: err.Error()}
 		}
 	}
 	return unknown("the check was interrupted")
@@ -112,6 +120,9 @@ type result struct {
 	newlyFailed string // in words
 }
 
+// asFirstVictim runs a command so that the OOM killer takes it before any process of the guest's.
+const asFirstVictim = `{ echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null; exec /bin/sh -c "$0"`
+
 // try checks the guest once. known are the units that have failed earlier.
 func try(ctx context.Context, p Prober, c cluster.Container, known string) (result, error) {
 	ctx, cancel := context.WithTimeout(ctx, TryLimit)
@@ -120,7 +131,7 @@ func try(ctx context.Context, p Prober, c cluster.Container, known string) (resu
 	if c.Spec.HealthCheck == "" {
 		return g.checkSystemd(ctx, known)
 	}
-	_, err := g.run(ctx, "the check", "/bin/sh", "-c", c.Spec.HealthCheck)
+	_, err := g.run(ctx, "the check", "/bin/sh", "-c", asFirstVictim, c.Spec.HealthCheck)
 	return result{ran: g.ran}, err
 }
 

@@ -70,6 +70,8 @@ func TestBeforeAndAfter(t *testing.T) {
 		"cannot be run":    {"x", ends("", 0, errors.New("no pids")), nil, cluster.HealthUnknown, "no pids"},
 		"has ended":        {"x", ends("", 0, nil), ends("", 0, ErrStopped), cluster.HealthFailed, "does not run"},
 		"did not run":      {"x", ends("", 0, ErrStopped), nil, "", ""},
+		"full before":      {"x", ends("", 0, ErrFull), nil, cluster.HealthUnknown, "too little memory"},
+		"full after":       {"", systemd("running"), ends("", 0, ErrFull), cluster.HealthUnknown, "too little memory"},
 		"turned off":       {cluster.HealthCheckNone, nil, nil, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

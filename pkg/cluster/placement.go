@@ -127,7 +127,7 @@ type Prospect struct {
 	MakeRoom  int `json:"make_room,omitempty"` // other containers that would move first
 	Relaxed   int `json:"relaxed,omitempty"`   // that would break a rule
 	Fallbacks int `json:"fallbacks,omitempty"` // that would not move live, as their own fallback allows
-	Unchecked int `json:"unchecked,omitempty"` // whose blockers are not known
+	Unchecked int `json:"unchecked,omitempty"` // of those that would move live: their blockers are not known
 }
 
 // NodeOutlook says whether the cluster can do without a node.
@@ -143,6 +143,9 @@ type Outlook struct {
 	Nodes      int       `json:"nodes"`
 	NotEmptied int       `json:"not_emptied"` // nodes that could not be emptied live
 	NoFailover int       `json:"no_failover"` // nodes with a container that could not fail over
+	// Unchecked and Fallbacks are the sums of the evacuations' [Prospect].
+	Unchecked int `json:"unchecked,omitempty"`
+	Fallbacks int `json:"fallbacks,omitempty"`
 	// First are the first few of either kind.
 	First []NodeOutlook `json:"first,omitempty"`
 }

@@ -155,6 +155,7 @@ func TestMemoryInUseFiltersTargets(t *testing.T) {
 	inSite(t, 3, func(s *site) {
 		s.share(10)
 		db, idle := s.run("db", "n1", withHA(0), ram(2048)), s.run("idle", "n2", ram(2048))
+		s.change(func() { s.used[idle] = 200 })
 		if _, err := s.api.StopContainer(s.ctx, &vzpb.ContainerOpRequest{OpKey: s.opKey(), Name: idle}); err != nil {
 			t.Fatal(err)
 		}
@@ -219,6 +220,11 @@ func TestShortNodeIsRelievedAtOnce(t *testing.T) {
 		}
 		if grow(760); on() != 4 {
 			t.Fatalf("at 93 %%, %d are left: %s", on(), s.causes())
+		}
+		for id, keeps := range map[string]bool{"1": true, "2": false} {
+			if m, _ := s.state().Migrations().Get(id); m.KeepGoal != keeps {
+				t.Errorf("the downtime goal of %+v", m)
+			}
 		}
 	})
 }

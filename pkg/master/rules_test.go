@@ -1,6 +1,7 @@
 package master
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,7 @@ func (w *world) setRules(c vzpb.ClusterClient, name string, rules cluster.Rules)
 	r, err := c.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: name, SpecJson: spec(func(s *cluster.Spec) { s.Rules = rules }),
 		Fields: []string{cluster.FieldPool, cluster.FieldConstraints, cluster.FieldAffinity, cluster.FieldAntiAffinity}})
 	wantCode(w.t, "set", err, codes.OK)
-	return strings.Join(r.GetWarnings(), "; ")
+	return strings.Join(slices.DeleteFunc(r.GetWarnings(), func(w string) bool { return strings.Contains(w, "cannot be emptied") }), "; ")
 }
 
 func TestBrokenRulesAreFound(t *testing.T) {

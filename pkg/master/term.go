@@ -100,7 +100,8 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 		_, err := t.Queue.Enqueue(tx, c, migration.Request{Target: to, Priority: p, Job: cluster.JobFailover, Throttle: true}, now)
 		return err
 	}
-	t.Outlook = &outlook.Controller{Store: m.store, Allocator: t.Allocator, Reports: t.Registry, Leases: cfg.Leases, Voters: m.peers.Voters, Ask: m.peers.Conns.Blockers}
+	t.Outlook = &outlook.Controller{Store: m.store, Allocator: t.Allocator, Reports: t.Registry, Leases: cfg.Leases, Voters: m.peers.Voters,
+		Spared: t.HA.Spared, Ask: m.peers.Conns.Blockers}
 	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
 		Blockers: t.Outlook.Blockers, Reports: t.Registry, Preview: t.Allocator.Preview,
 		Room: func(ctx context.Context) map[string][]scheduler.Step {

@@ -14,6 +14,7 @@ func TestShippedQueriesUseOurMetrics(t *testing.T) {
 	descs := make(chan *prometheus.Desc, 1000)
 	newMetrics(follower).registry.Describe(descs)
 	replicas{}.Describe(descs)
+	outlooks{}.Describe(descs)
 	close(descs)
 	known := ""
 	for d := range descs {

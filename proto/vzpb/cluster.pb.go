@@ -3058,6 +3058,7 @@ type MigrateRequest struct {
 	Audit         bool              `protobuf:"varint,12,opt,name=audit,proto3" json:"audit,omitempty"`                                                                            // compare source and target before the vote. Masters before store format 5 ignore it: see Status
 	Assume        map[string]string `protobuf:"bytes,13,rep,name=assume,proto3" json:"assume,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of a dry run: nodes by CTID, to which the caller would have moved other containers before
 	AssumeQueued  bool              `protobuf:"varint,14,opt,name=assume_queued,json=assumeQueued,proto3" json:"assume_queued,omitempty"`                                          // those moves would not have ended, so they take room on both nodes
+	ToStart       bool              `protobuf:"varint,15,opt,name=to_start,json=toStart,proto3" json:"to_start,omitempty"`                                                         // it is stopped, and the caller will start it on the target: that must have the memory free
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3186,6 +3187,13 @@ func (x *MigrateRequest) GetAssume() map[string]string {
 func (x *MigrateRequest) GetAssumeQueued() bool {
 	if x != nil {
 		return x.AssumeQueued
+	}
+	return false
+}
+
+func (x *MigrateRequest) GetToStart() bool {
+	if x != nil {
+		return x.ToStart
 	}
 	return false
 }
@@ -6237,7 +6245,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"W\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12)\n" +
-	"\x10identity_warning\x18\x02 \x01(\tR\x0fidentityWarning\"\xee\x03\n" +
+	"\x10identity_warning\x18\x02 \x01(\tR\x0fidentityWarning\"\x89\x04\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -6253,7 +6261,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\astorage\x18\v \x01(\tR\astorage\x12\x14\n" +
 	"\x05audit\x18\f \x01(\bR\x05audit\x129\n" +
 	"\x06assume\x18\r \x03(\v2!.vz.v1.MigrateRequest.AssumeEntryR\x06assume\x12#\n" +
-	"\rassume_queued\x18\x0e \x01(\bR\fassumeQueued\x1a9\n" +
+	"\rassume_queued\x18\x0e \x01(\bR\fassumeQueued\x12\x19\n" +
+	"\bto_start\x18\x0f \x01(\bR\atoStart\x1a9\n" +
 	"\vAssumeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +

@@ -39,7 +39,7 @@ func startOn(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Con
 			return start(ctx, a, o, req)
 		}
 		var resp *vzpb.MigrationResponse
-		resp, err = client.Submit(ctx, a.API(), vzpb.ClusterClient.Migrate, &vzpb.MigrateRequest{OpKey: o.Key() + ".move", Name: d.CTID, To: node, DryRun: o.DryRun})
+		resp, err = client.Submit(ctx, a.API(), vzpb.ClusterClient.Migrate, &vzpb.MigrateRequest{OpKey: o.Key() + ".move", Name: d.CTID, To: node, ToStart: true, DryRun: o.DryRun})
 		if move, err = client.Record[cluster.Migration](resp, err); !client.Is(err, cli.Conflict) {
 			a.WarnAll(resp.GetWarnings())
 			break

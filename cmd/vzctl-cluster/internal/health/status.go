@@ -58,7 +58,9 @@ func outlookLines(o *cluster.Outlook) []string {
 	case o == nil || o.Nodes == 0:
 		return nil
 	case len(o.First) == 0:
-		return []string{"any one node could be emptied live, or lost with a failover"}
+		return []string{"any one node could be emptied" + app.When(o.Unchecked+o.Fallbacks == 0, " live") + ", or lost with a failover" +
+			app.When(o.Fallbacks > 0, fmt.Sprintf("; %d container(s) would restart, stop or stay, by their --fallback", o.Fallbacks)) +
+			app.When(o.Unchecked > 0, fmt.Sprintf(", unless one of %d unchecked container(s) has a blocker", o.Unchecked))}
 	}
 	lines := []string{fmt.Sprintf("of %d nodes, %d could not be emptied live and %d not fail over; see 'placement status'", o.Nodes, o.NotEmptied, o.NoFailover)}
 	for _, n := range o.First {

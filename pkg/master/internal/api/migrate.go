@@ -68,7 +68,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		m, err := t.Queue.EnqueueWith(tx, c, r.With, r.Assume, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: throttles(ctx, tx.State(), r),
 			CloseSessions: r.CloseSessions, Storage: storageOf(r), Audit: r.Audit, Rehearse: rehearse}, now)
 		if err == nil && !rehearse {
-			lost, err = tx.GuardMove(m)
+			lost, err = tx.GuardMove(m, r.ToStart)
 		}
 		if err != nil {
 			return "", err

@@ -50,7 +50,7 @@ func (s *Server) makingRoom(ctx context.Context, t *Term, try func() (planned, e
 			return !m.Closed && (m.Job == cluster.JobFailover && m.Priority == cluster.PriorityEvacuation || m.Source == room.Node)
 		}))
 		for _, m := range moves {
-			for now, ok := m, true; ok && !now.Closed && (!now.Phase.Decided() || now.Reason == "" || now.Phase == cluster.PhaseAborting); now, ok = st.Migrations().Get(m.ID) {
+			for now, ok := m, true; ok && !now.Closed && !now.Checking() && (!now.Phase.Decided() || now.Reason == "" || now.Phase == cluster.PhaseAborting); now, ok = st.Migrations().Get(m.ID) {
 				if st, err = s.store.Wait(ctx, st.Rev()); err != nil {
 					return rpcerr.ToStatus(err)
 				}

@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"github.com/vzcluster/vzcluster/pkg/store"
 	"strings"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
@@ -25,10 +27,19 @@ func (s *shutdown) EvacuateSelf(ctx context.Context, r *vzpb.EvacuateSelfRequest
 	if err != nil {
 		return nil, err
 	}
+	// A pause for a guest's health would leave the other containers to be stopped.
 	if job, err := maintenance.Find(st, "", r.Node); err == nil && job.Kind == cluster.Evacuation && job.State.Open() {
-		return maintenanceResponse(st, seen, job)
+		if !job.Options.IgnoreHealth && st.FormatInForce() >= cluster.Format6 {
+			resume := &vzpb.ControlMaintenanceRequest{OpKey: r.OpKey + ".health", Id: job.ID, Action: "resume"}
+			if st, _, _, err = s.api.mutate(ctx, "ControlMaintenance", resume, func(tx *store.Tx, now time.Time) (string, error) {
+				maintenance.IgnoreHealth(tx, job.ID, now)
+				return job.ID, nil
+			}); err != nil {
+				return nil, err
+			}
+		}
+		return findMaintenance(st, seen, job.ID, "")
 	}
-	// A pause would leave the other containers to be stopped.
 	request := &vzpb.EvacuateRequest{OpKey: r.OpKey, Nodes: []string{r.Node},
 		Options: &vzpb.MaintenanceOptions{Fallback: r.Fallback, DeadlineNs: r.DeadlineNs, Reason: "host shutdown", IgnoreHealth: true}}
 	return s.api.evacuate(ctx, "Evacuate", request, (*maintenance.Controller).SurveyBestEffort, (*maintenance.Controller).PlanEvacuation)

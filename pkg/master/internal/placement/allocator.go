@@ -253,6 +253,9 @@ func (a *Allocator) syncMigrations(st *store.State) {
 
 // reservations is [scheduler.ReservationsOf] with the guarantee of c and the memory that it uses.
 func (a *Allocator) reservations(m cluster.Migration, c cluster.Container) []scheduler.Container {
+	if m.Checking() { // the source is rid of it
+		return nil
+	}
 	all := scheduler.ReservationsOf(m, c)
 	if c.CTID == "" {
 		return all

@@ -158,7 +158,7 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	q = scheduler.Request{Need: measured.Need, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
 		Requires: measured.Requires, Storage: cluster.Storage{Name: measured.Storage, ID: source.Info.StorageID(measured.Storage)}}
 	if q.Load.Memory == 0 && (r.starts || c.Node == "") {
-		q.Load.Memory = float64(tx.a.settings.ExpectedUse(c.Spec))
+		q.Load.Memory = float64(tx.a.expectedUse(c, tx.a.settings))
 	}
 	if r.anyPaths {
 		q.Requires.Paths = nil

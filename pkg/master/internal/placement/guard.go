@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -19,11 +20,10 @@ const (
 	allNodes = 16
 	// maxRelying is how many answers of other nodes it checks in a larger cluster.
 	maxRelying = 32
-	// maxSearches is for how many questions it goes beyond placing containers one by one.
-	maxSearches = 3
+	// maxFailures is after how many searches in vain it only warns of what it has found. One that succeeds is mostly quick.
+	maxFailures = 3
 	// maxReplans is how often one transaction plans a failover to choose a node, and maxDetours how many nodes one choice passes over.
 	maxReplans, maxDetours = 64, 8
-	maxWarnings            = 3
 )
 
 // change is something that a command does to the model.
@@ -41,16 +41,33 @@ func (tx *Txn) Guard(after ...cluster.Container) (warnings []string, err error) 
 			tx.Hold(c)
 		}
 	}()
+	if len(after) == 1 && tx.leavesAsItIs(after[0]) {
+		return nil, nil
+	}
 	return tx.judge(tx.changeTo(after), true)
 }
 
-// GuardMove is Guard for a migration that the transaction has queued as its last decision.
-func (tx *Txn) GuardMove(m cluster.Migration) (warnings []string, err error) {
+// leavesAsItIs tells whether placement sees no difference between c and its record.
+func (tx *Txn) leavesAsItIs(c cluster.Container) bool {
+	was, ok := tx.State().Containers().Get(c.CTID)
+	return ok && was.Want == c.Want && was.RunGen == c.RunGen && was.Spec.HA == c.Spec.HA && was.Spec.HAPriority == c.Spec.HAPriority &&
+		was.Spec.Fallback == c.Spec.Fallback && was.Replica.Node == c.Replica.Node && reflect.DeepEqual(tx.a.container(was), tx.a.container(c))
+}
+
+// GuardMove is Guard for a migration that the transaction has queued as its last decision. With start, its stopped container is to be started
+// on the target, and must have the memory for that.
+func (tx *Txn) GuardMove(m cluster.Migration, start bool) (warnings []string, err error) {
 	for _, r := range scheduler.ReservationsOf(m, cluster.Container{}) {
 		tx.a.model.RemoveContainer(r.ID)
 	}
 	c, _ := tx.State().Containers().Get(m.CTID)
-	return tx.Guard(arrived(c, m))
+	if c = arrived(c, m); start {
+		c.Want = cluster.WantRunning
+		if err := tx.AdmitStart(c); err != nil {
+			return nil, err
+		}
+	}
+	return tx.Guard(c)
 }
 
 func arrived(c cluster.Container, m cluster.Migration) cluster.Container {
@@ -170,15 +187,12 @@ func (tx *Txn) judge(ch change, refusable bool) (warnings []string, err error) {
 	for _, q := range questions {
 		after[q] = a.ask(q, Leeway{})
 	}
-	askAll := func(into map[question]verdict, questions []question, l Leeway) {
-		for _, q := range questions {
-			into[q] = a.ask(q, l)
-		}
-	}
 	earlier := func(questions []question, l Leeway) {
 		if len(questions) > 0 {
 			ch.undo()
-			askAll(before, questions, l)
+			for _, q := range questions {
+				before[q] = a.ask(q, l)
+			}
 			ch.apply()
 		}
 	}
@@ -190,11 +204,18 @@ func (tx *Txn) judge(ch change, refusable bool) (warnings []string, err error) {
 		w := a.witnessTo(q)
 		return after[q].Stuck <= before[q].Stuck && w.stuck >= w.tight
 	})
-	hard := slices.Clone(questions[:min(len(questions), maxSearches)])
-	askAll(after, hard, Leeway{Search: true, explain: true})
-	earlier(slices.DeleteFunc(hard, func(q question) bool { return fine(q) || before[q].Stuck == 0 }), Leeway{Search: true})
+	failures := 0
 	for _, q := range questions {
-		if v, was := after[q], before[q].Stuck; v.Stuck > was && (q.dies || was == 0 || spare) && len(warnings) < maxWarnings {
+		if spare && len(warnings) > 0 || !spare && failures == maxFailures {
+			break
+		}
+		if after[q] = a.ask(q, Leeway{Search: true, explain: true}); fine(q) {
+			continue
+		}
+		if failures++; before[q].Stuck > 0 {
+			earlier([]question{q}, Leeway{Search: true})
+		}
+		if v, was := after[q], before[q].Stuck; v.Stuck > was && (q.dies || was == 0 || spare) {
 			warnings = append(warnings, q.lost(v.Prospect))
 		}
 	}
@@ -203,7 +224,7 @@ func (tx *Txn) judge(ch change, refusable bool) (warnings []string, err error) {
 			"spare-nodes is 1, and after this %s; nothing was changed. Add a node, or see %s", warnings[0], diag.Do("placement set --help")))
 	}
 	for q, v := range after {
-		if v.Stuck == 0 {
+		if v.Stuck == 0 && a.mirror != nil { // not of a dry run
 			a.remember(q, v.witness)
 		}
 	}

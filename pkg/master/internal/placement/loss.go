@@ -91,10 +91,35 @@ func (a *Allocator) planLoss(goals []Goal, l Leeway) Plan {
 	}
 	if p.curable() {
 		found := a.search(goals, p, l)
+		if len(found.Room) > 0 {
+			found = a.searchBelow(goals, p, found, l)
+		}
 		found.Waits = len(found.Room)+len(settled.before) > 0
 		consider(found)
 	}
 	return p
+}
+
+// searchBelow keeps the steps of first for containers above all that are stuck in it: none waits for moves for the sake of a lesser one.
+// found is the plan of a search among all.
+func (a *Allocator) searchBelow(goals []Goal, first, found Plan, l Leeway) Plan {
+	t := trial{model: a.model}
+	defer t.undo()
+	stuck := slices.IndexFunc(goals, func(g Goal) bool { return first.Stuck[g.CTID].curable })
+	kept := map[string]scheduler.Step{}
+	rest := slices.DeleteFunc(slices.Clone(goals), func(g Goal) bool {
+		s, placed := first.Steps[g.CTID]
+		if placed = placed && !g.Idle && g.Priority > goals[stuck].Priority; placed {
+			kept[g.CTID] = s
+			t.move(g.CTID, s.To)
+		}
+		return placed
+	})
+	if len(kept) > 0 {
+		found = a.search(rest, first, l)
+		maps.Copy(found.Steps, kept)
+	}
+	return found
 }
 
 func (p Plan) curable() bool {

@@ -24,25 +24,40 @@ const (
 // memoryOf is how many bytes c has that the kernel cannot reclaim, or will have when it runs again. r is its node's last report.
 func (s *shared) memoryOf(c cluster.Container, r *session.Report, set cluster.PlacementSettings) uint64 {
 	cp, _ := r.Find(c.CTID)
-	runs := cp.State == cluster.CopyRunning
+	used := inUse(r, &cp)
+	if c.State != cluster.ContainerRunning && !c.Reboot && c.Want != cluster.WantRunning {
+		return 0
+	} else if cp.State != cluster.CopyRunning {
+		return s.expectedUse(c, set)
+	} else if used == 0 { // an older agent, which has not measured its host either
+		return min(set.ExpectedUse(c.Spec), cmp.Or(cp.Usage.MemoryBytes, math.MaxUint64))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case !wantsMemory(c):
-		delete(s.used, c.CTID)
-		return 0
-	case runs && cp.Usage.AnonBytes == 0: // an older agent
-		return min(set.ExpectedUse(c.Spec), cmp.Or(cp.Usage.MemoryBytes, math.MaxUint64))
-	case runs && time.Since(c.Failover.At) < regrowth:
-		return max(cp.Usage.AnonBytes, leastUse, s.used[c.CTID])
-	case runs:
-		s.used[c.CTID] = max(cp.Usage.AnonBytes, leastUse)
+	if time.Since(c.Failover.At) < regrowth {
+		return max(used, leastUse, s.used[c.CTID])
 	}
-	return cmp.Or(s.used[c.CTID], set.ExpectedUse(c.Spec))
+	s.used[c.CTID] = max(used, leastUse)
+	return s.used[c.CTID]
 }
 
-func wantsMemory(c cluster.Container) bool {
-	return c.State == cluster.ContainerRunning || c.Reboot || c.Want == cluster.WantRunning && !c.StartFailed()
+// expectedUse is how many bytes c will have when it runs.
+func (s *shared) expectedUse(c cluster.Container, set cluster.PlacementSettings) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(min(s.used[c.CTID], cmp.Or(c.Spec.Limits().MemoryBytes, math.MaxUint64)), set.ExpectedUse(c.Spec))
+}
+
+// inUse is the same of a copy in a report; 0: not known. An older agent counts the page cache in, so its containers share what its host uses.
+func inUse(r *session.Report, cp *session.CopyReport) uint64 {
+	if cp.Usage.AnonBytes > 0 || cp.Usage.MemoryBytes == 0 || r.Used == nil || r.Used.MemoryTotal > 0 {
+		return cp.Usage.AnonBytes
+	}
+	var all uint64
+	for i := range r.Copies {
+		all += r.Copies[i].Usage.MemoryBytes
+	}
+	return uint64(float64(cp.Usage.MemoryBytes) * min(1, float64(r.Used.MemoryBytes)/float64(all)))
 }
 
 // Memory is that of a node, in bytes.
@@ -51,6 +66,14 @@ type Memory struct {
 	Host       float64 // what the host uses of it
 	Containers float64
 	Pressed    bool // tasks wait for memory, so all counts as used
+
+	calm float64 // Host without that
+}
+
+// Unpressed is m by the bytes alone.
+func (m Memory) Unpressed() Memory {
+	m.Host, m.Pressed = m.calm, false
+	return m
 }
 
 // Share is how much of it is in use.
@@ -70,11 +93,12 @@ func MemoryOf(capacity cluster.Resources, r *session.Report) Memory {
 		return m
 	}
 	for i := range r.Copies {
-		m.Containers += float64(r.Copies[i].Usage.AnonBytes)
+		m.Containers += float64(inUse(r, &r.Copies[i]))
 	}
 	if u := r.Used; u != nil && u.MemoryTotal > 0 {
 		m.Full = min(m.Full, float64(u.MemoryTotal))
 		m.Host = max(0, float64(u.MemoryBytes)-m.Containers-(float64(u.MemoryTotal)-m.Full))
+		m.calm = m.Host
 		if m.Pressed = u.MemoryPressure >= cluster.MaxMemoryPressure; m.Pressed {
 			m.Host = max(m.Host, m.Full-m.Containers)
 		}
@@ -124,7 +148,8 @@ func (a *Allocator) measureMemory() {
 		}
 		for i := range r.Copies {
 			cp := &r.Copies[i]
-			if had, _ := a.model.Container(cp.CTID); had.Node == name && cp.Usage.AnonBytes > 0 && differs(had.Load.Memory, float64(cp.Usage.AnonBytes), leastUse) {
+			used := float64(inUse(r, cp))
+			if had, _ := a.model.Container(cp.CTID); had.Node == name && used > 0 && differs(had.Load.Memory, used, leastUse) {
 				c, _ := a.at.Containers().Get(cp.CTID)
 				a.model.SetContainer(a.container(c))
 			}

@@ -42,14 +42,15 @@ func (a *Allocator) Inspect(ctx context.Context, st *store.State, fn func(Inspec
 }
 
 // Failover plans for the death of a node, after the steps of failovers that are due. Without a node the goals' nodes are silent already.
-func (in Inspector) Failover(node string, goals []Goal, due []scheduler.Step) Plan {
+// keep is that of [Leeway].
+func (in Inspector) Failover(node string, goals []Goal, due []scheduler.Step, keep map[string]bool) Plan {
 	t := trial{model: in.a.model}
 	defer t.undo()
 	for _, s := range due {
 		t.move(s.Container, s.To)
 	}
 	q := question{node, true}
-	p := in.a.without(q, goals, Leeway{Search: true, explain: true})
+	p := in.a.without(q, goals, Leeway{Search: true, Keep: keep, explain: true})
 	if node != "" {
 		in.a.remember(q, in.a.witnessOf(goals, p))
 	}

@@ -78,6 +78,8 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 		advice := fmt.Sprintf("wait for its end ('migrations %s' shows it)", m.ID)
 		if !m.Phase.Decided() {
 			advice += fmt.Sprintf(" or abort it with 'migrate %s --cancel'", c.CTID)
+		} else if m.Checking() {
+			advice += fmt.Sprintf(" or end its health check with 'migrate %s --cancel'", c.CTID)
 		} else if m.Phase == cluster.PhaseCommitted {
 			advice += fmt.Sprintf("; if that node is lost, see 'copies %s'", c.CTID)
 		}

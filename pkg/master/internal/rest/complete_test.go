@@ -84,6 +84,8 @@ notify set: PUT /notify-targets/{target}
 notify test: POST /notify-targets/{target}/test
 rebalance: POST /rebalance
 rebalance approve: POST /plans/{id}/approve
+placement set: PATCH /placement
+placement status: GET /placement
 rebalance history, rebalance status: GET /rebalance
 rebalance set: PATCH /rebalance
 rebalance stop: POST /plans/{id}/stop

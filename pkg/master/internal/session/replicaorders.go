@@ -80,6 +80,6 @@ func encodeOrders(o cluster.ReplicaOrders) ([]byte, error) {
 // replicates tells whether rounds may run. there is the report of the replica's node, which must first be rid of any other copy.
 func replicates(st *store.State, c cluster.Container, there *Report) bool {
 	m := record.OpenMigration(st.Migrations(), c)
-	return !c.Adopt && !c.Missing && !c.Replica.Promote && (m == nil || m.Phase == cluster.PhasePending) && c.Spec.SharedStorage() == "" &&
+	return !c.Adopt && !c.Missing && !c.Replica.Promote && (m == nil || m.Phase == cluster.PhasePending || m.Checking()) && c.Spec.SharedStorage() == "" &&
 		(c.State == cluster.ContainerRunning || c.State == cluster.ContainerStopped) && len(there.CopiesOf(c.CTID)) == 0
 }

@@ -37,6 +37,9 @@ func (h *Host) Probe(ctx context.Context, ctid string, argv []string, stdout, st
 	if err != nil {
 		return 0, err
 	}
+	if !group.Fits() {
+		return 0, health.ErrFull
+	}
 	e := node.ExecSpec{Argv: argv, Cwd: "/", Stdout: stdout, Stderr: stderr}
 	return enter.RunIn(ctx, group, lc, e, h.rlimits(), entered)
 }

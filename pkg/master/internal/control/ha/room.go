@@ -73,7 +73,7 @@ func (ctl *Controller) Mend(st *store.State, _ session.Snapshot, now time.Time) 
 		return len(c.Failover.Relaxed) > 0 && c.Migration == "" && !c.Task.Open && !c.Adopt
 	}) {
 		steps = append(steps, reconcile.Step{What: "rules of container " + c.CTID, Reserve: func(tx *placement.Txn) (func(), error) {
-			return ctl.mend(tx, c.CTID, set.Rebalance.Mode != cluster.RebalanceOff, now), nil
+			return ctl.mend(tx, c.CTID, set.Rebalance.Mode != cluster.RebalanceOff && set.Paused == "", now), nil
 		}})
 	}
 	return steps, now.Add(mendPeriod)

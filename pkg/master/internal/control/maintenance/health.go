@@ -1,8 +1,10 @@
 package maintenance
 
 import (
+	"github.com/vzcluster/vzcluster/pkg/store"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -34,7 +36,30 @@ func (r *run) pauseForHealth(mv *cluster.PlannedMove, m cluster.Migration) {
 		job.Reason, job.Diagnostic = diag.Say(cluster.CodeUnhealthyAfterMove, "paused: container %s %s; when you have looked at it (%s), go on with %s",
 			label(*mv), clip(note), cluster.ContainerRef(mv.CTID).Do("enter").String(), resume).Parts()
 		job.Diagnostic.Object = cluster.ContainerRef(mv.CTID)
+		r.dequeue()
 	}
+}
+
+// dequeue takes back the job's migrations that have not begun, so that a pause locks no container.
+func (r *run) dequeue() {
+	for i := range r.job.Moves {
+		mv := &r.job.Moves[i]
+		if m, _ := r.tx.Migrations().Get(mv.Migration); mv.State == cluster.MoveRunning && m.Phase == cluster.PhasePending {
+			if logged, err := r.ctl.Mover.Cancel(r.tx.Tx, m.ID, JobID(r.job.ID), r.now); err == nil {
+				r.logs, mv.State, mv.Migration = append(r.logs, logged), cluster.MovePending, ""
+			}
+		}
+	}
+}
+
+// IgnoreHealth lets an open job go on whatever its guests' checks say.
+func IgnoreHealth(tx *store.Tx, id string, now time.Time) {
+	job, _ := tx.Maintenance().Get(id)
+	if pausedForHealth(job) {
+		job.Paused, job.Reason, job.Diagnostic = false, "", cluster.Diagnostic{}
+	}
+	job.Options.IgnoreHealth, job.Changed = true, now
+	tx.Maintenance().Put(job)
 }
 
 // noteHealth puts the result of m's check before the reason of its move, unless the guest is healthy.

@@ -126,10 +126,13 @@ func decide(st *store.State, open []cluster.Migration, nodes nodeCache, seen ses
 		queue = append(queue, &m)
 	}
 	slices.SortFunc(queue, queueOrder)
-	admitted := admit(queue, Limits(st.Settings()), func(name string) bool {
+	online := func(name string) bool {
 		n, _ := nodes.Get(name)
 		return n.State == cluster.NodeOnline
-	})
+	}
+	admitted := admit(slices.DeleteFunc(slices.Clone(queue), func(m *cluster.Migration) bool {
+		return m.Phase == cluster.PhasePending && m.Job != "" && heldForHealth(st, m, online)
+	}), Limits(st.Settings()), online)
 	busy := settling(queue, admitted, now)
 	out := make(map[string]decision, len(queue))
 	for _, m := range queue {

@@ -2,6 +2,8 @@ package migration
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/health"
@@ -21,6 +23,30 @@ func checked(st *store.State, m *cluster.Migration) bool {
 	}
 	c, _ := st.Containers().Get(m.CTID)
 	return c.Spec.HealthCheck != cluster.HealthCheckNone
+}
+
+// heldForHealth tells whether a queued migration has to wait, since its job has moved a guest whose check is open, or has failed and the
+// job has not seen that yet.
+func heldForHealth(st *store.State, m *cluster.Migration, online func(node string) bool) bool {
+	var running []string
+	plan, _ := st.Plans().Get(m.Plan)
+	for _, s := range plan.Steps {
+		if s.State == cluster.StepMoving {
+			running = append(running, s.Migration)
+		}
+	}
+	if id, ok := strings.CutPrefix(m.Job, "maintenance/"); ok {
+		job, _ := st.Maintenance().Get(id)
+		for _, mv := range job.Moves {
+			if mv.State == cluster.MoveRunning && !job.Options.IgnoreHealth && mv.Diagnostic.Code != cluster.CodeUnhealthyAfterMove {
+				running = append(running, mv.Migration)
+			}
+		}
+	}
+	return slices.ContainsFunc(running, func(id string) bool {
+		o, _ := st.Migrations().Get(id)
+		return o.Checking() || o.Health.State == cluster.HealthFailed || o.Phase == cluster.PhaseCommitted && o.Health.Open() && online(o.Target)
+	})
 }
 
 // healthDelay is how much of the present phase the source's check may have taken.

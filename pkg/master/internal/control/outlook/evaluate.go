@@ -21,6 +21,8 @@ type evaluation struct {
 	*Answer
 	st  *store.State
 	off string // why there would be no failover at all
+
+	spared map[string]bool
 }
 
 // evaluate plans as failovers would: first for the nodes that are silent already, and then, beside those, for each other node as if it
@@ -30,7 +32,7 @@ func (ctl *Controller) evaluate(ctx context.Context, st *store.State) (*Answer, 
 	if err != nil {
 		return nil, err
 	}
-	e := evaluation{Controller: ctl, st: st,
+	e := evaluation{Controller: ctl, st: st, spared: ctl.Spared(st, time.Now()),
 		Answer: &Answer{Checked: time.Now(), Nodes: []cluster.NodeOutlook{}, Containers: make(map[string]ha.Outlook, len(ctl.Latest().Containers)), rev: st.Rev()}}
 	if meta, _ := st.Meta(); meta.HA.Disarmed {
 		e.off = "failover is disarmed"
@@ -83,7 +85,7 @@ func (e evaluation) failover(in placement.Inspector, dies string, nodes []string
 		g.Idle = !toRun(c) || hindered[c.CTID] != ""
 		goals = append(goals, g)
 	}
-	p := in.Failover(dies, goals, due)
+	p := in.Failover(dies, goals, due, e.spared)
 	for _, g := range goals {
 		e.Containers[g.CTID] = outlookOf(p, g)
 		if s, ok := p.Steps[g.CTID]; ok && !g.Idle {
@@ -105,7 +107,12 @@ func (e evaluation) failover(in placement.Inspector, dies string, nodes []string
 			sum.Cause, sum.Reason = o.Cause, "container "+record.Label(c)+": "+o.NoTarget
 		}
 	}
-	sum.MakeRoom = len(p.Room)
+	for _, s := range p.Room {
+		c, _ := e.st.Containers().Get(s.Container)
+		if sum.MakeRoom++; toRun(c) && e.Allocator.LastCheck(c.CTID, c.RunGen).At.IsZero() {
+			sum.Unchecked++
+		}
+	}
 	return sum, append(moves, p.Room...)
 }
 

@@ -25,6 +25,16 @@ func (a *Answer) Findings(st *store.State, seen session.Snapshot) (all []cluster
 	if record.Placement(st).SpareNodes > 0 {
 		severity = cluster.Problem
 	}
+	unknown := 0
+	for c := range st.Containers().Values() {
+		if c.Spec.HA && a.Containers[c.CTID].Node != c.Node {
+			unknown++
+		}
+	}
+	if unknown > 0 || a.rev < st.Rev() && st.Containers().Len() <= Small {
+		all = append(all, cluster.Finding{Code: "outlook-behind", Severity: cluster.Note, Object: "cluster", Passing: true, Do: "repeat the command in a moment",
+			Text: fmt.Sprintf("whether nodes could be emptied or lost is not known for the latest changes; %d containers with high availability were not checked", unknown)})
+	}
 	for _, n := range a.Nodes {
 		if e := n.Evacuation; e.Stuck > 0 && (st.Nodes().Len() > 1 || severity == cluster.Problem) {
 			all = append(all, cluster.Finding{Code: "not-evacuable", Severity: severity, Object: "node " + n.Node, Passing: severity == cluster.Problem, Do: remedies[e.Cause],

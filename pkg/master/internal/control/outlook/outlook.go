@@ -34,6 +34,7 @@ type Controller struct {
 	Reports   placement.Reports
 	Leases    session.Leases
 	Voters    func(context.Context) (int, error)
+	Spared    func(*store.State, time.Time) map[string]bool // see [ha.Controller.Spared]
 	Ask       func(ctx context.Context, n cluster.Node, c cluster.Container) (found cluster.Blockers, warning string, err error)
 
 	working turn.Turn
@@ -103,6 +104,7 @@ func (a *Answer) Summary() *cluster.Outlook {
 	sum := &cluster.Outlook{Checked: a.Checked.UTC(), Nodes: len(a.Nodes)}
 	var others []cluster.NodeOutlook
 	for _, n := range a.Nodes {
+		sum.Unchecked, sum.Fallbacks = sum.Unchecked+n.Evacuation.Unchecked, sum.Fallbacks+n.Evacuation.Fallbacks
 		if n.Evacuation.Stuck > 0 {
 			sum.NotEmptied++
 		}

@@ -1,6 +1,7 @@
 package rebalance
 
 import (
+	"math"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,6 +23,8 @@ const (
 	relieved = cluster.MemoryHighWater - 0.1
 	// leastShare is how much of its node's memory a container must use to be worth a move.
 	leastShare = 0.001
+	// pressureLasts is for how long the average of a node's memory pressure outlasts its cause.
+	pressureLasts = 90 * time.Second
 	// margin is by how much a target that is hot itself must stay below its source.
 	margin = 0.05
 )
@@ -31,13 +34,31 @@ func (ctl *Controller) short(st *store.State) map[string]placement.Memory {
 	seen, _ := ctl.Reports.Snapshot()
 	all := map[string]placement.Memory{}
 	for range st.Nodes().Where(func(n *cluster.Node) bool {
-		if m := placement.MemoryOf(n.Info.Capacity, seen.Nodes[n.Name]); n.State == cluster.NodeOnline && m.Share() > cluster.MemoryHighWater {
+		m := placement.MemoryOf(n.Info.Capacity, seen.Nodes[n.Name])
+		if m.Pressed && justRelieved(st, n.Name) {
+			m = m.Unpressed()
+		}
+		if n.State == cluster.NodeOnline && m.Share() > cluster.MemoryHighWater {
 			all[n.Name] = m
 		}
 		return false // keeps none, so none is copied
 	}) {
 	}
 	return all
+}
+
+func (ctl *Controller) critical(st *store.State, node string) bool {
+	n, _ := st.Nodes().Get(node)
+	return placement.MemoryOf(n.Info.Capacity, ctl.Reports.Of(node).Nodes[node]).Share() >= cluster.MemoryCritical
+}
+
+func justRelieved(st *store.State, node string) bool {
+	for m := range st.MigrationsOf(node) {
+		if m.Source == node && m.Phase == cluster.PhaseDone && m.Plan != "" && !cluster.Come(m.Changed.Add(pressureLasts), time.Now(), pressureLasts) {
+			return true
+		}
+	}
+	return false
 }
 
 // shortage describes the first few.
@@ -53,11 +74,12 @@ func shortage(short map[string]placement.Memory) string {
 	return strings.Join(parts, "; ")
 }
 
-// relieve plans moves off the nodes that are short of memory. From a critical one neither the budget nor a cooldown holds them back.
+// relieve plans moves off the nodes that are short of memory. From a critical one neither the budget, a cooldown nor the downtime goal
+// holds them back.
 func relieve(st *store.State, v balance.View, short map[string]placement.Memory, now time.Time) *scheduler.Plan {
 	critical := func(node string) bool { return short[node].Share() >= cluster.MemoryCritical }
 	hurried, budget := v.Settings, v.Settings.Budget-v.History.Moved
-	hurried.Cooldown = 0
+	hurried.Cooldown, hurried.Downtime = 0, math.MaxInt64
 	pressing := balance.Remember(slices.Collect(st.Migrations().Values()), hurried, now)
 	s, used, full := v.Snapshot, map[string]float64{}, map[string]float64{}
 	for _, n := range s.Nodes {

@@ -197,6 +197,7 @@ func (ctl *Controller) beginStep(tx *placement.Txn, p *cluster.Plan, s cluster.P
 		return "", errors.New("it has --rebalance no now")
 	}
 	r := request(tx.State(), p, s)
+	r.KeepGoal = r.KeepGoal && !ctl.critical(tx.State(), s.From) // a long pause does less harm than a kill
 	if _, err := ctl.Mover.Check(tx, c, r, now); err != nil {
 		return "", err
 	}

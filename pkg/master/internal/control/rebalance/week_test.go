@@ -119,14 +119,18 @@ func inFleet(t *testing.T, share int, run func(*fleet)) {
 	})
 }
 
-// fill creates the same containers each time, until so many run or the first is refused. A third have high availability in one rack.
+func nextLimit(rng *rand.Rand) uint64 {
+	if rng.IntN(50) == 0 {
+		return 16 << 30
+	}
+	return []uint64{512, 1024, 1024, 2048, 2048, 2048, 2048, 4096, 4096, 8192}[rng.IntN(10)] << 20
+}
+
+// fill creates containers until so many run or the first is refused. A third have high availability in one rack.
 func (f *fleet) fill(most int) (made int) {
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng, limits := rand.New(rand.NewPCG(1, 1)), rand.New(rand.NewPCG(2, 2))
 	for ; made < most; made++ {
-		limit := []uint64{512, 1024, 1024, 2048, 2048, 2048, 2048, 4096, 4096, 8192}[rng.IntN(10)] << 20
-		if rng.IntN(50) == 0 {
-			limit = 16 << 30
-		}
+		limit := nextLimit(limits)
 		c := cluster.Container{CTID: fmt.Sprint(101 + made), Epoch: 1, RunGen: 1, BootID: "boot", Want: cluster.WantRunning, State: cluster.ContainerRunning,
 			Spec: cluster.Spec{Resources: cluster.Resources{CPUMilli: 500, MemoryBytes: limit, DiskBytes: 8 << 30}}}
 		if rack := rng.IntN(*weekNodes / rackSize); made%3 == 0 {
@@ -197,15 +201,17 @@ func (f *fleet) arrive() (moved []string) {
 func TestWeek(t *testing.T) {
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(io.Discard, nil)))
-	var byReservation int
-	inFleet(t, 100, func(f *fleet) { byReservation = f.fill(math.MaxInt) })
+	byReservation := 0 // if no byte were left over on any node
+	for rng, left := rand.New(rand.NewPCG(2, 2)), int64(*weekNodes)*nodeMemory; left > 0; byReservation++ {
+		left -= int64(nextLimit(rng))
+	}
 	inFleet(t, 25, func(f *fleet) {
 		if want := byReservation * 12 / 5; f.fill(want) < want {
 			f.Fatalf("%d containers fit, and %d by reservation", len(f.on), byReservation)
 		}
 		leases := session.Leases{Lease: 15 * time.Second}
 		voters := func(context.Context) (int, error) { return 3, nil }
-		standing := &outlook.Controller{Store: f.store, Allocator: f.alloc, Reports: f, Leases: leases, Voters: voters}
+		standing := &outlook.Controller{Store: f.store, Allocator: f.alloc, Reports: f, Leases: leases, Voters: voters, Spared: new(ha.Controller).Spared}
 		ctl := &Controller{State: f.store.View, Commit: f.commit, Mover: f.queue, Meter: &load.Meter{}, Since: time.Now(), LoadWindow: load.DefaultRecent,
 			Snapshot: f.alloc.Snapshot, Reports: f, Preview: f.alloc.Preview,
 			Blockers: func(context.Context, cluster.Node, cluster.Container) (cluster.Blockers, string, error) {
@@ -234,8 +240,8 @@ func TestWeek(t *testing.T) {
 		}
 		f.Logf("%d containers, %d by reservation; %d moves; the fullest node had %.0f %%, and would have had %.0f %% without moves",
 			len(f.on), byReservation, total, 100*fullest, 100*unmoved)
-		if fullest >= 1 || total == 0 {
-			f.Error("a node was out of memory, or nothing was moved")
+		if fullest >= 1 || total == 0 && unmoved > cluster.MemoryCritical {
+			f.Error("a node was out of memory, or was not relieved")
 		}
 		f.arrive()
 		f.report()
@@ -266,7 +272,7 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		f.report()
 		for i := range *weekNodes {
 			if r := f.seen.Nodes[fmt.Sprint("n", i)]; i/rackSize%3 == 0 {
-				r.Used.MemoryBytes += uint64(6+i/rackSize%7) << 30
+				r.Used.MemoryBytes += uint64(11+i/rackSize%7) << 30
 			}
 		}
 		if r := f.seen.Nodes[dead]; r != nil {
