@@ -502,6 +502,7 @@ suites:
     load: computes
     packages: [./pkg/master]
     tests: [TestSpareAgreesWithTheAnswer]
+    guards: [pkg/master/internal/placement]
   - name: week
     groups: [long]
     minutes: 6
