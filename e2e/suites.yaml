@@ -502,6 +502,8 @@ suites:
     load: computes
     packages: [./pkg/master]
     tests: [TestSpareAgreesWithTheAnswer]
+    again: true
+    args: [-nodes, "6"]
     guards: [pkg/master/internal/placement]
   - name: week
     groups: [long]

@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
+
+var spareNodes = flag.Int("nodes", 3, "of TestSpareAgreesWithTheAnswer")
 
 func pinned(s *cluster.Spec) { s.NoRebalance = true }
 
@@ -147,7 +150,7 @@ func TestMemoryOfOlderAgent(t *testing.T) {
 func TestSpareAgreesWithTheAnswer(t *testing.T) {
 	for seed := range 1 {
 		r := rand.New(rand.NewPCG(uint64(seed), 2))
-		inSite(t, 6, func(s *site) {
+		inSite(t, *spareNodes, func(s *site) {
 			spare := func(n int) { s.settings(cluster.PlacementSettings{SpareNodes: n}, cluster.FieldSpareNodes) }
 			no := func() (all []string) {
 				p, _ := s.api.GetPlacement(s.ctx, &vzpb.GetPlacementRequest{})
@@ -159,7 +162,7 @@ func TestSpareAgreesWithTheAnswer(t *testing.T) {
 				return all
 			}
 			spare(1)
-			for i := range 30 {
+			for i := range 5 * *spareNodes {
 				edits := []func(*cluster.Spec){withHA(0), ram(uint64(400 + 200*r.IntN(9)))}
 				_, _, err := s.create(fmt.Sprint("c", i), "", edits...)
 				if err == nil && len(no()) > 0 {
