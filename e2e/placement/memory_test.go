@@ -52,7 +52,7 @@ func TestOvercommit(t *testing.T) {
 			if err == nil && ct.OOMKills > 0 {
 				t.Fatalf("a process of %s was killed; %s", ctid, c.Run(t, ctx, "rebalance", "history"))
 			} else if err == nil {
-				_, err = os.Stat(c.Lab.DiskPath(ct.Node, "/vz/private/"+ctid+"/grown")) // an exec would block its move
+				_, err = os.Stat(c.Lab.DiskPath(ct.Node, "private/"+ctid+"/grown")) // an exec would block its move
 			}
 			if err != nil {
 				return err

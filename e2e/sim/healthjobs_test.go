@@ -24,8 +24,11 @@ func probed(t *testing.T, nodes int, test func(*guests)) {
 			o.do("crash " + node + " 1s; wait 5s; settle")
 		}
 		test(g)
+		o.do("settle")
 		for c := range g.records.View().Containers().All() {
-			o.do("settle; stop " + c.Name + "; start " + c.Name + "; settle")
+			if c.Unhealthy.Migration != "" {
+				o.do("stop " + c.Name + "; start " + c.Name + "; settle")
+			}
 		}
 	})
 }
@@ -70,6 +73,52 @@ func TestShutdownEndsAPauseForHealth(t *testing.T) {
 	})
 }
 
+func TestShutdownKeepsThePauseOfOtherNodes(t *testing.T) {
+	probed(t, 3, func(g *guests) {
+		for name, node := range map[string]string{"a": "n1", "b": "n2", "c": "n2"} {
+			g.run(name, node, 1, cluster.Spec{HealthCheck: "ask", HealthWait: time.Second})
+		}
+		g.fail("n3", "a b c", true)
+		g.accepted(g.evacuate("n1,n2", &vzpb.MaintenanceOptions{Parallel: 1}))
+		g.paused("n1", "evacuate n1 --resume")
+		api, done := g.shutdownClient("n1")
+		defer done()
+		g.accepted(api.EvacuateSelf(g.ctx, &vzpb.EvacuateSelfRequest{OpKey: g.client.key(), Node: "n1", Fallback: "leave", DeadlineNs: int64(time.Minute)}))
+		g.paused("n1", "evacuate n1 --resume")
+		g.fail("n3", "a b c", false)
+		g.ended(g.control("n1", "resume"))
+		g.succeeds(g.restore("n1", "skip"))
+		g.succeeds(g.restore("n2", "skip"))
+	})
+}
+
+// Its moves are more than one transaction can compare.
+func TestLargeJobPausesForHealth(t *testing.T) {
+	probed(t, 2, func(g *guests) {
+		spec := cluster.Spec{Template: "t", HealthCheck: "ask", HealthWait: time.Second, Resources: cluster.Resources{CPUMilli: 10, MemoryBytes: 32 << 20, DiskBytes: 128 << 20}}
+		for i := range 130 {
+			g.ok(g.createSpec(fmt.Sprint("c", i), "n1", spec, false))
+		}
+		g.do("settle")
+		for i := range 130 {
+			g.accepted(invoke[cluster.Container](g.operator, vzpb.ClusterClient.StartContainer, &vzpb.ContainerOpRequest{Name: fmt.Sprint("c", i)}))
+		}
+		g.do("settle")
+		job, err := g.evacuate("n1", nil)
+		g.ok(err)
+		for job.State.Open() && job.Count(cluster.MoveDone) < 126 {
+			time.Sleep(100 * time.Millisecond)
+			job, _ = g.records.View().Maintenance().Get(job.ID)
+		}
+		left := g.on("n1")
+		g.fail("n2", left, true)
+		g.paused("n1", "evacuate n1 --resume")
+		g.fail("n2", left, false)
+		g.ended(g.control("n1", "resume"))
+		g.succeeds(g.restore("n1", "skip"))
+	})
+}
+
 func TestFailoverAwaitsNoHealthCheck(t *testing.T) {
 	probed(t, 3, func(g *guests) {
 		g.run("a", "n1", 3, cluster.Spec{HealthCheck: "ask", HealthWait: 10 * time.Minute})
@@ -86,7 +135,7 @@ func TestFailoverAwaitsNoHealthCheck(t *testing.T) {
 	})
 }
 
-func TestFailingCheckStopsNoReplicaAndCanBeCancelled(t *testing.T) {
+func TestFailingCheckStopsNoReplica(t *testing.T) {
 	probed(t, 3, func(g *guests) {
 		g.do("run db on n1 replica; wait 12s")
 		g.accepted(g.change("db", cluster.Spec{HealthCheck: "ask", HealthWait: 10 * time.Minute}, cluster.FieldHealthCheck, cluster.FieldHealthWait))
@@ -96,10 +145,12 @@ func TestFailingCheckStopsNoReplicaAndCanBeCancelled(t *testing.T) {
 			g.do("wait 60s")
 			s := g.replicaOf("db")
 			g.equal(fmt.Sprintf("%+v", s), s.Ready && s.Age < 10*time.Second, true)
-			g.accepted(g.call(func(ctx context.Context, api vzpb.ClusterClient, key string) (any, error) {
+			g.refusal("its health check ends within 10m")(g.call(func(ctx context.Context, api vzpb.ClusterClient, key string) (any, error) {
 				return api.CancelJob(ctx, &vzpb.CancelJobRequest{OpKey: key, Id: "migration/" + g.container("db").Migration})
 			}))
+			g.fail("n2", "db", false)
+			g.fail("n3", "db", false)
 		})
-		g.equal("health", m.Health.State, cluster.HealthUnknown)
+		g.equal("health", m.Health.State, cluster.HealthPassed)
 	})
 }

@@ -156,6 +156,7 @@ func TestMemoryInUseFiltersTargets(t *testing.T) {
 		s.share(10)
 		db, idle := s.run("db", "n1", withHA(0), ram(2048)), s.run("idle", "n2", ram(2048))
 		s.change(func() { s.used[idle] = 200 })
+		s.settle(20 * time.Second)
 		if _, err := s.api.StopContainer(s.ctx, &vzpb.ContainerOpRequest{OpKey: s.opKey(), Name: idle}); err != nil {
 			t.Fatal(err)
 		}
@@ -207,7 +208,7 @@ func TestShortNodeIsRelievedAtOnce(t *testing.T) {
 			})
 			s.settle(15 * time.Second)
 		}
-		s.rebalance(cluster.Rebalance{Mode: cluster.RebalanceAuto, Budget: 1}, cluster.FieldMode, cluster.FieldBudget)
+		s.rebalance(cluster.Rebalance{Mode: cluster.RebalanceAuto, Budget: 1, Downtime: time.Second}, cluster.FieldMode, cluster.FieldBudget, cluster.FieldDowntime)
 		if grow(530); on() != 6 {
 			t.Fatalf("at 78 %%: %s", s.causes())
 		}

@@ -264,3 +264,86 @@ func TestAnswerKnowsAFailedMove(t *testing.T) {
 		}
 	})
 }
+
+func TestLesserContainerTakesNoRoomDuringAMove(t *testing.T) {
+	inSite(t, 4, func(s *site) {
+		s.agents["n4"].do(func() { s.agents["n4"].info.Storage = nil })
+		s.labelNode("n1", "disk", "ssd")
+		s.labelNode("n2", "disk", "ssd")
+		s.share(100)
+		high := s.run("high", "n1", withHA(100), ram(2000))
+		low := s.run("low", "n1", withHA(0), ram(2000), func(s *cluster.Spec) { s.Rules.Constraints = []string{"disk=ssd"} })
+		s.run("fixed", "n2", ram(2000), pinned)
+		guest := s.run("guest", "n3", ram(3000))
+		s.agents["n3"].do(func() { s.agents["n3"].stuck["source/prepare"], s.agents["n3"].stuck["source/copy"] = true, true })
+		s.stop("n1")
+		s.settle(DefaultLeases.Takeover() - 5*time.Second)
+		m, err := s.migrate(s.api, guest, "n4")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range []time.Duration{20 * time.Second, 5 * time.Minute} {
+			s.settle(d)
+			if h, l := s.container(high), s.container(low); h.Node == "n1" {
+				t.Errorf("+%v, move %s: priority 100 is down on %s (%s); priority 0 is %s on %s", d, s.migration(m.ID).Phase, h.Node, h.Reason, l.State, l.Node)
+			}
+		}
+	})
+}
+
+// A guest frees its memory while it shuts down.
+func TestShutdownHidesNoUse(t *testing.T) {
+	inSite(t, 2, func(s *site) {
+		s.share(25)
+		db, other := s.run("db", "n1", ram(3000)), s.run("other", "n1", ram(4000))
+		s.change(func() { s.used[db] = 2900 })
+		s.settle(time.Minute)
+		a := s.agents["n1"]
+		a.do(func() { a.stuck["stop"] = true })
+		s.succeeds(s.api.StopContainer(s.ctx, &vzpb.ContainerOpRequest{OpKey: s.opKey(), Name: db}))
+		s.change(func() { s.used[db] = 10 })
+		s.settle(20 * time.Second)
+		a.do(func() { a.stuck["stop"] = false })
+		s.change(func() { s.used[other] = 3600 })
+		s.settle(10 * time.Second)
+		r, err := s.api.StartContainer(s.ctx, &vzpb.ContainerOpRequest{OpKey: s.opKey(), Name: db})
+		if s.change(func() { s.used[db] = 2900 }); err == nil {
+			t.Errorf("started, warnings %v; verify: %s", r.Warnings, s.found("memory-short").Text)
+		}
+	})
+}
+
+// high needs no move in any plan. Packing places mid; low needs a move.
+func TestFailoverPacksAndMakesRoom(t *testing.T) {
+	for _, third := range []bool{false, true} {
+		inSite(t, 5, func(s *site) {
+			s.agents["n5"].do(func() { s.agents["n5"].info.Storage = nil })
+			for _, n := range []string{"n1", "n2", "n3"} {
+				s.labelNode(n, "a", "y")
+			}
+			s.labelNode("n1", "b", "y")
+			s.labelNode("n4", "b", "y")
+			s.share(100)
+			on := func(l string) func(*cluster.Spec) {
+				return func(s *cluster.Spec) { s.Rules.Constraints = []string{l + "=y"} }
+			}
+			s.run("high", "n1", withHA(9), ram(1000), on("a"))
+			mid := s.run("mid", "n1", withHA(5), ram(2000), on("a"))
+			if third {
+				s.run("low", "n1", withHA(0), ram(1000), on("b"))
+			}
+			s.run("a", "n2", ram(2000), pinned)
+			s.run("b", "n3", ram(3000), pinned)
+			s.run("guest", "n4", ram(3500))
+			f := s.outlook("n1").Failover
+			s.lose("n1")
+			s.settle(2 * time.Minute)
+			if c := s.container(mid); c.Node == "n1" || f.Stuck > 0 {
+				t.Errorf("third %v: mid is on %s; the answer was %+v", third, c.Node, f)
+				for c := range s.state().Containers().All() {
+					t.Log(c.Name, c.Node, c.State)
+				}
+			}
+		})
+	}
+}

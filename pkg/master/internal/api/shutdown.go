@@ -27,9 +27,9 @@ func (s *shutdown) EvacuateSelf(ctx context.Context, r *vzpb.EvacuateSelfRequest
 	if err != nil {
 		return nil, err
 	}
-	// A pause for a guest's health would leave the other containers to be stopped.
+	// A pause for a guest's health would leave the other containers to be stopped. One that protects other hosts too stays.
 	if job, err := maintenance.Find(st, "", r.Node); err == nil && job.Kind == cluster.Evacuation && job.State.Open() {
-		if !job.Options.IgnoreHealth && st.FormatInForce() >= cluster.Format6 {
+		if len(job.Nodes) == 1 && job.Rolling == "" && !job.Options.IgnoreHealth && st.FormatInForce() >= cluster.Format6 {
 			resume := &vzpb.ControlMaintenanceRequest{OpKey: r.OpKey + ".health", Id: job.ID, Action: "resume"}
 			if st, _, _, err = s.api.mutate(ctx, "ControlMaintenance", resume, func(tx *store.Tx, now time.Time) (string, error) {
 				maintenance.IgnoreHealth(tx, job.ID, now)

@@ -77,6 +77,24 @@ func (a *Allocator) planLoss(goals []Goal, l Leeway) Plan {
 	if !l.Search || !p.curable() {
 		return p
 	}
+	best := a.improve(goals, p, l)
+	t := trial{model: a.model}
+	defer t.undo()
+	kept, rest := map[string]scheduler.Step{}, slices.Clone(goals)
+	for _, ctid := range a.delayed(goals, p, best, l) {
+		kept[ctid], rest = p.Steps[ctid], slices.DeleteFunc(rest, func(g Goal) bool { return g.CTID == ctid })
+		t.move(ctid, p.Steps[ctid].To)
+	}
+	if len(kept) > 0 {
+		best = a.planLoss(rest, l)
+		best.tight = p.tight
+		maps.Copy(best.Steps, kept)
+	}
+	return best
+}
+
+// improve looks for a better plan than p, in which some are stuck.
+func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 	consider := func(other Plan) {
 		if other.tight = p.tight; other.beats(p, goals) {
 			p = other
@@ -91,35 +109,29 @@ func (a *Allocator) planLoss(goals []Goal, l Leeway) Plan {
 	}
 	if p.curable() {
 		found := a.search(goals, p, l)
-		if len(found.Room) > 0 {
-			found = a.searchBelow(goals, p, found, l)
-		}
 		found.Waits = len(found.Room)+len(settled.before) > 0
 		consider(found)
 	}
 	return p
 }
 
-// searchBelow keeps the steps of first for containers above all that are stuck in it: none waits for moves for the sake of a lesser one.
-// found is the plan of a search among all.
-func (a *Allocator) searchBelow(goals []Goal, first, found Plan, l Leeway) Plan {
+// delayed lists the containers that first starts at once, and that best has wait for moves for the sake of lesser ones. Those may fail.
+func (a *Allocator) delayed(goals []Goal, first, best Plan, l Leeway) (ctids []string) {
 	t := trial{model: a.model}
 	defer t.undo()
-	stuck := slices.IndexFunc(goals, func(g Goal) bool { return first.Stuck[g.CTID].curable })
-	kept := map[string]scheduler.Step{}
-	rest := slices.DeleteFunc(slices.Clone(goals), func(g Goal) bool {
-		s, placed := first.Steps[g.CTID]
-		if placed = placed && !g.Idle && g.Priority > goals[stuck].Priority; placed {
-			kept[g.CTID] = s
-			t.move(g.CTID, s.To)
+	stuck := goals[slices.IndexFunc(goals, func(g Goal) bool { return first.Stuck[g.CTID].curable })]
+	for _, g := range goals {
+		if _, placed := first.Steps[g.CTID]; !best.Waits || !placed || g.Idle || g.Priority <= stuck.Priority {
+			continue
 		}
-		return placed
-	})
-	if len(kept) > 0 {
-		found = a.search(rest, first, l)
-		maps.Copy(found.Steps, kept)
+		c, _ := a.model.Container(g.CTID)
+		if to := best.Steps[g.CTID].To; to != "" && a.model.Check(a.requestOf(c, g, l), to) == nil {
+			t.move(g.CTID, to)
+		} else {
+			ctids = append(ctids, g.CTID)
+		}
 	}
-	return found
+	return ctids
 }
 
 func (p Plan) curable() bool {

@@ -17,9 +17,15 @@ import (
 const (
 	// leastUse is what a running container counts with. The cost of a move takes less for not measured.
 	leastUse = 1 << 20
-	// regrowth is for how long after a failover a container counts with the memory that it had before.
+	// regrowth is for how long a container's former use is remembered, and how long it counts with that after a failover.
 	regrowth = 5 * time.Minute
 )
+
+// peak is the most that a container has lately used. It frees much while it shuts down.
+type peak struct {
+	bytes uint64
+	left  time.Time // since when it uses less
+}
 
 // memoryOf is how many bytes c has that the kernel cannot reclaim, or will have when it runs again. r is its node's last report.
 func (s *shared) memoryOf(c cluster.Container, r *session.Report, set cluster.PlacementSettings) uint64 {
@@ -34,18 +40,23 @@ func (s *shared) memoryOf(c cluster.Container, r *session.Report, set cluster.Pl
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(c.Failover.At) < regrowth {
-		return max(used, leastUse, s.used[c.CTID])
+	used, p := max(used, leastUse), s.used[c.CTID]
+	if used >= p.bytes || !p.left.IsZero() && time.Since(p.left) >= regrowth {
+		p = peak{bytes: used}
+	} else if p.left.IsZero() && used < p.bytes-p.bytes/8 {
+		p.left = time.Now()
 	}
-	s.used[c.CTID] = max(used, leastUse)
-	return s.used[c.CTID]
+	if s.used[c.CTID] = p; time.Since(c.Failover.At) < regrowth {
+		return p.bytes
+	}
+	return used
 }
 
 // expectedUse is how many bytes c will have when it runs.
 func (s *shared) expectedUse(c cluster.Container, set cluster.PlacementSettings) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(min(s.used[c.CTID], cmp.Or(c.Spec.Limits().MemoryBytes, math.MaxUint64)), set.ExpectedUse(c.Spec))
+	return cmp.Or(min(s.used[c.CTID].bytes, cmp.Or(c.Spec.Limits().MemoryBytes, math.MaxUint64)), set.ExpectedUse(c.Spec))
 }
 
 // inUse is the same of a copy in a report; 0: not known. An older agent counts the page cache in, so its containers share what its host uses.

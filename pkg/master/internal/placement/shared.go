@@ -16,8 +16,8 @@ type shared struct {
 	fullDisks atomic.Uint64
 
 	mu        sync.Mutex
-	used      map[string]uint64 // by CTID: see memoryOf
-	checks    map[string]Check  // by CTID
+	used      map[string]peak  // by CTID
+	checks    map[string]Check // by CTID
 	witnesses map[question]*witness
 }
 

@@ -79,7 +79,7 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 		if !m.Phase.Decided() {
 			advice += fmt.Sprintf(" or abort it with 'migrate %s --cancel'", c.CTID)
 		} else if m.Checking() {
-			advice += fmt.Sprintf(" or end its health check with 'migrate %s --cancel'", c.CTID)
+			advice += fmt.Sprintf("; its health check takes up to %v", m.HealthWait(c.Spec))
 		} else if m.Phase == cluster.PhaseCommitted {
 			advice += fmt.Sprintf("; if that node is lost, see 'copies %s'", c.CTID)
 		}

@@ -36,7 +36,6 @@ func (r *run) pauseForHealth(mv *cluster.PlannedMove, m cluster.Migration) {
 		job.Reason, job.Diagnostic = diag.Say(cluster.CodeUnhealthyAfterMove, "paused: container %s %s; when you have looked at it (%s), go on with %s",
 			label(*mv), clip(note), cluster.ContainerRef(mv.CTID).Do("enter").String(), resume).Parts()
 		job.Diagnostic.Object = cluster.ContainerRef(mv.CTID)
-		r.dequeue()
 	}
 }
 
@@ -44,7 +43,7 @@ func (r *run) pauseForHealth(mv *cluster.PlannedMove, m cluster.Migration) {
 func (r *run) dequeue() {
 	for i := range r.job.Moves {
 		mv := &r.job.Moves[i]
-		if m, _ := r.tx.Migrations().Get(mv.Migration); mv.State == cluster.MoveRunning && m.Phase == cluster.PhasePending {
+		if m, _ := r.st.Migrations().Get(mv.Migration); mv.State == cluster.MoveRunning && m.Phase == cluster.PhasePending && r.spend() {
 			if logged, err := r.ctl.Mover.Cancel(r.tx.Tx, m.ID, JobID(r.job.ID), r.now); err == nil {
 				r.logs, mv.State, mv.Migration = append(r.logs, logged), cluster.MovePending, ""
 			}

@@ -56,6 +56,8 @@ func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id stri
 	switch settled := r.handOverGateways(); {
 	case job.Abort.State != "":
 		err = r.unwind()
+	case pausedForHealth(job):
+		r.dequeue()
 	case !job.Paused && settled && !r.awaitsHealth():
 		r.addArrivals()
 		err = r.dispatch()

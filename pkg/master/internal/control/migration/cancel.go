@@ -20,7 +20,7 @@ func Cancelled(m cluster.Migration) bool {
 }
 
 // Cancel aborts a migration. It writes the same records as the commit, so only one of the two can be stored; after the commit it
-// returns a permanent refusal, or ends only the health check. by names who asked. Call logged once the transaction is stored.
+// returns a permanent refusal. by names who asked. Call logged once the transaction is stored.
 func (q *Queue) Cancel(tx *store.Tx, id, by string, now time.Time) (logged func(), err error) {
 	m, ok := tx.Migrations().Get(id)
 	if !ok {
@@ -29,9 +29,8 @@ func (q *Queue) Cancel(tx *store.Tx, id, by string, now time.Time) (logged func(
 	c, _ := tx.Containers().Get(m.CTID)
 	switch {
 	case m.Checking():
-		m.Health = unknownHealth("the check was cancelled by %s", by)
-		tx.Migrations().Put(m)
-		return func() {}, nil
+		return nil, rpcerr.Refuse("migration %s: too late to cancel, container %s runs on %s; its health check ends within %v, and then you can migrate it back to %s",
+			id, m.CTID, m.Target, m.HealthWait(c.Spec), m.Source)
 	case m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone:
 		return nil, rpcerr.Refuse("migration %s: too late to cancel, container %s is committed to %s; migrate it back to %s instead", id, m.CTID, m.Target, m.Source)
 	case m.Phase.Decided():

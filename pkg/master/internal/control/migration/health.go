@@ -25,8 +25,7 @@ func checked(st *store.State, m *cluster.Migration) bool {
 	return c.Spec.HealthCheck != cluster.HealthCheckNone
 }
 
-// heldForHealth tells whether a queued migration has to wait, since its job has moved a guest whose check is open, or has failed and the
-// job has not seen that yet.
+// heldForHealth tells whether a queued migration has to wait, since its job has moved a guest whose check is open, or has failed.
 func heldForHealth(st *store.State, m *cluster.Migration, online func(node string) bool) bool {
 	var running []string
 	plan, _ := st.Plans().Get(m.Plan)
@@ -37,6 +36,9 @@ func heldForHealth(st *store.State, m *cluster.Migration, online func(node strin
 	}
 	if id, ok := strings.CutPrefix(m.Job, "maintenance/"); ok {
 		job, _ := st.Maintenance().Get(id)
+		if job.Paused && job.Diagnostic.Code == cluster.CodeUnhealthyAfterMove {
+			return true
+		}
 		for _, mv := range job.Moves {
 			if mv.State == cluster.MoveRunning && !job.Options.IgnoreHealth && mv.Diagnostic.Code != cluster.CodeUnhealthyAfterMove {
 				running = append(running, mv.Migration)

@@ -1,9 +1,9 @@
 package rebalance
 
 import (
-	"math"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
