@@ -34,8 +34,10 @@ func inSite(t *testing.T, nodes int, f func(s *site)) {
 		api, done := w.client(0)
 		defer done()
 		s := &site{world: w, api: api, used: map[string]uint64{}, hosts: map[string]*vzpb.HostUsage{}}
+		for _, name := range names {
+			s.hosts[name] = &vzpb.HostUsage{}
+		}
 		for _, a := range w.agents {
-			s.hosts[a.name] = &vzpb.HostUsage{}
 			a.do(func() {
 				a.info.Features.Format, a.usage, a.host = cluster.Format6, s.usage, func() *vzpb.HostUsage { return s.host(a) }
 			})

@@ -347,3 +347,81 @@ func TestFailoverPacksAndMakesRoom(t *testing.T) {
 		})
 	}
 }
+
+func TestFailoverCountsAsItsAnswer(t *testing.T) {
+	inSite(t, 2, func(s *site) {
+		s.share(25)
+		a, b := s.run("a", "n1", withHA(9), ram(3000)), s.run("b", "n1", withHA(0), ram(3000))
+		other := s.run("other", "n2", ram(3000), pinned)
+		s.change(func() { s.used[a], s.used[b], s.used[other] = 2900, 500, 1500 })
+		s.settle(20 * time.Second)
+		s.change(func() { s.used[a] = 200 })
+		if f := s.outlook("n1").Failover; f.Stuck > 0 {
+			t.Fatalf("%+v", f)
+		}
+		s.lose("n1")
+		s.runsOn(a, "n2")
+		s.runsOn(b, "n2")
+	})
+}
+
+func TestHopelessContainerChangesNoOrder(t *testing.T) {
+	for _, top := range []bool{false, true} {
+		inSite(t, 5, func(s *site) {
+			s.agents["n4"].do(func() { s.agents["n4"].info.Storage = nil })
+			s.labelNode("n1", "disk", "ssd")
+			s.labelNode("n2", "disk", "ssd")
+			s.labelNode("n1", "gpu", "y")
+			s.labelNode("n5", "gpu", "y")
+			s.share(100)
+			s.run("full", "n5", ram(4096), pinned)
+			if top {
+				s.run("top", "n1", withHA(100), ram(90), func(s *cluster.Spec) { s.Rules.Constraints = []string{"gpu=y"} })
+			}
+			high := s.run("high", "n1", withHA(100), ram(2000))
+			low := s.run("low", "n1", withHA(0), ram(2000), func(s *cluster.Spec) { s.Rules.Constraints = []string{"disk=ssd"} })
+			s.run("fixed", "n2", ram(2000), pinned)
+			guest := s.run("guest", "n3", ram(3000))
+			s.agents["n3"].do(func() { s.agents["n3"].stuck["source/prepare"], s.agents["n3"].stuck["source/copy"] = true, true })
+			s.stop("n1")
+			s.settle(DefaultLeases.Takeover() - 5*time.Second)
+			m, err := s.migrate(s.api, guest, "n4")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, d := range []time.Duration{20 * time.Second, 5 * time.Minute} {
+				s.settle(d)
+				if h, l := s.container(high), s.container(low); h.Node == "n1" {
+					t.Errorf("top %v +%v, move %s: priority 100 is down (%s); priority 0 is %s on %s", top, d, s.migration(m.ID).Phase, h.Reason, l.State, l.Node)
+				}
+			}
+		})
+	}
+}
+
+func TestUseIsKeptAcrossPeriods(t *testing.T) {
+	inSite(t, 2, func(s *site) {
+		s.share(25)
+		db, other := s.run("db", "n1", ram(3000)), s.run("other", "n1", ram(4000))
+		s.change(func() { s.used[db] = 2900 })
+		s.settle(20 * time.Second)
+		s.change(func() { s.used[db] = 2400 })
+		s.settle(20 * time.Second)
+		s.change(func() { s.used[db] = 2800 })
+		s.settle(250 * time.Second)
+		a := s.agents["n1"]
+		a.do(func() { a.stuck["stop"] = true })
+		s.succeeds(s.api.StopContainer(s.ctx, &vzpb.ContainerOpRequest{OpKey: s.opKey(), Name: db}))
+		s.change(func() { s.used[db] = 100 })
+		s.settle(40 * time.Second)
+		s.change(func() { s.used[db] = 10 })
+		s.settle(5 * time.Second)
+		a.do(func() { a.stuck["stop"] = false })
+		s.change(func() { s.used[other] = 3600 })
+		s.settle(10 * time.Second)
+		r, err := s.api.StartContainer(s.ctx, &vzpb.ContainerOpRequest{OpKey: s.opKey(), Name: db})
+		if s.change(func() { s.used[db] = 2800 }); err == nil {
+			t.Errorf("started, warnings %v; verify: %s", r.Warnings, s.found("memory-short").Text)
+		}
+	})
+}

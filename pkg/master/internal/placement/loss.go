@@ -119,9 +119,12 @@ func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 func (a *Allocator) delayed(goals []Goal, first, best Plan, l Leeway) (ctids []string) {
 	t := trial{model: a.model}
 	defer t.undo()
-	stuck := goals[slices.IndexFunc(goals, func(g Goal) bool { return first.Stuck[g.CTID].curable })]
+	gains := slices.IndexFunc(goals, func(g Goal) bool { return !g.Idle && first.Steps[g.CTID].To == "" && best.Steps[g.CTID].To != "" })
+	if gains < 0 || !best.Waits {
+		return nil
+	}
 	for _, g := range goals {
-		if _, placed := first.Steps[g.CTID]; !best.Waits || !placed || g.Idle || g.Priority <= stuck.Priority {
+		if _, placed := first.Steps[g.CTID]; !placed || g.Idle || g.Priority <= goals[gains].Priority {
 			continue
 		}
 		c, _ := a.model.Container(g.CTID)

@@ -17,14 +17,24 @@ import (
 const (
 	// leastUse is what a running container counts with. The cost of a move takes less for not measured.
 	leastUse = 1 << 20
-	// regrowth is for how long a container's former use is remembered, and how long it counts with that after a failover.
+	// regrowth is for how long after a failover a container counts with the memory that it had before.
 	regrowth = 5 * time.Minute
 )
 
-// peak is the most that a container has lately used. It frees much while it shuts down.
-type peak struct {
-	bytes uint64
-	left  time.Time // since when it uses less
+// use is what a container has used last, and at most in this period of five minutes and the one before: it frees much while it shuts down.
+type use struct {
+	last, most, before uint64
+	since              time.Time
+}
+
+func (u use) with(bytes uint64) use {
+	if age := time.Since(u.since); age >= 2*regrowth {
+		u = use{before: u.last, since: time.Now()}
+	} else if age >= regrowth {
+		u = use{before: u.most, since: time.Now()}
+	}
+	u.last, u.most = bytes, max(u.most, bytes)
+	return u
 }
 
 // memoryOf is how many bytes c has that the kernel cannot reclaim, or will have when it runs again. r is its node's last report.
@@ -40,23 +50,22 @@ func (s *shared) memoryOf(c cluster.Container, r *session.Report, set cluster.Pl
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	used, p := max(used, leastUse), s.used[c.CTID]
-	if used >= p.bytes || !p.left.IsZero() && time.Since(p.left) >= regrowth {
-		p = peak{bytes: used}
-	} else if p.left.IsZero() && used < p.bytes-p.bytes/8 {
-		p.left = time.Now()
+	if used = max(used, leastUse); time.Since(c.Failover.At) < regrowth {
+		return max(used, s.used[c.CTID].last)
 	}
-	if s.used[c.CTID] = p; time.Since(c.Failover.At) < regrowth {
-		return p.bytes
-	}
+	s.used[c.CTID] = s.used[c.CTID].with(used)
 	return used
 }
 
-// expectedUse is how many bytes c will have when it runs.
+// expectedUse is how many bytes c will have when it runs. One that has died with its node counts as the plan of its failover did.
 func (s *shared) expectedUse(c cluster.Container, set cluster.PlacementSettings) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(min(s.used[c.CTID].bytes, cmp.Or(c.Spec.Limits().MemoryBytes, math.MaxUint64)), set.ExpectedUse(c.Spec))
+	u := s.used[c.CTID]
+	if c.State != cluster.ContainerRunning && time.Since(c.Failover.At) >= regrowth {
+		u.last = max(u.most, u.before)
+	}
+	return cmp.Or(min(u.last, cmp.Or(c.Spec.Limits().MemoryBytes, math.MaxUint64)), set.ExpectedUse(c.Spec))
 }
 
 // inUse is the same of a copy in a report; 0: not known. An older agent counts the page cache in, so its containers share what its host uses.

@@ -16,7 +16,7 @@ type shared struct {
 	fullDisks atomic.Uint64
 
 	mu        sync.Mutex
-	used      map[string]peak  // by CTID
+	used      map[string]use   // by CTID
 	checks    map[string]Check // by CTID
 	witnesses map[question]*witness
 }
