@@ -68,6 +68,14 @@ func TestOvercommit(t *testing.T) {
 	if all := c.Run(t, ctx, "list", "-H", "-o", "status"); strings.Count(all, "running") != 40 || strings.Contains(c.Run(t, ctx, "events"), "oom-kill") {
 		t.Errorf("a container has ended, or lost a process:\n%s", all)
 	}
+	parent := filepath.Join(memory, c.Lab.CgroupParent("n1"), guarantee)
+	harness.Check(t, os.WriteFile(parent, []byte(nodeBytes), 0))
+	if b, _ := os.ReadFile(parent); string(b) != nodeBytes+"\n" {
+		if log, err := os.ReadFile(c.Lab.LogPath("n1", lab.RoleNode)); strings.Count(string(log), "ignores the soft limits") != 1 {
+			t.Errorf("the kernel protects nothing, and the agent has not said so once: %v", err)
+		}
+		return
+	}
 	for _, ctid := range growing {
 		harness.Await(t, ctx, "the guarantee of "+ctid, func() error {
 			ct, _ := c.Container(ctx, ctid)

@@ -29,6 +29,7 @@ type protection struct {
 	written   map[string]inventory.Guarantee // by CTID
 	ancestors time.Time
 	failed    bool // the last look at those
+	ignored   bool // the kernel has no soft limits
 }
 
 // Protect has the kernel take memory from containers beyond their guarantee first. It writes only what has changed, and reports a failure once.
@@ -75,7 +76,14 @@ func (t *Tree) protect(g inventory.Guarantee) error {
 		}
 		value = "-1"
 	}
-	return set(dir, softLimit, value)
+	if t.protected.ignored {
+		return nil
+	}
+	err := set(dir, softLimit, value)
+	if t.protected.ignored = err == nil && value != "-1" && sys.ReadNumber(filepath.Join(dir, softLimit)) > cluster.MaxBytes; t.protected.ignored {
+		return errors.New("this kernel ignores the soft limits of cgroup v1; boot the host with cgroup v2")
+	}
+	return err
 }
 
 // set writes a file of a cgroup, unless that is gone.
