@@ -92,7 +92,10 @@ export function OverviewView() {
 
 function Spare({ of }: { of: Schema["Outlook"] }) {
   const [first] = of.first ?? [];
-  const lacks = [of.not_emptied > 0 && `${of.not_emptied} cannot be emptied live`, of.no_failover > 0 && `${of.no_failover} cannot fail over`];
+  const lacks = [
+    of.not_emptied > 0 && `${of.not_emptied} cannot be emptied live`,
+    of.no_failover > 0 && `${of.no_failover} cannot fail over`,
+  ];
   const buts = [of.unchecked && `${of.unchecked} unchecked for blockers`, of.fallbacks && `${of.fallbacks} not live, by their fallback`];
   return (
     <Stat label="Can lose any node" value={first ? "No" : of.unchecked ? "Probably" : "Yes"}>
