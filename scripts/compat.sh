@@ -24,7 +24,9 @@ openapi)
 	# 8d99bff0 lists one parameter twice, which oasdiff takes for one that was removed.
 	go -C "$release/src" run ./pkg/master/internal/rest/openapi |
 		jq '(.paths[][].parameters | arrays) |= unique_by(.in, .name)' >"$work/old.json"
-	go run ./pkg/master/internal/rest/openapi >"$work/now.json"
+	# Its document says that answers may gain enum values. These topics have been added, and any other value still needs a decision.
+	go run ./pkg/master/internal/rest/openapi |
+		jq '(.. | objects | select(.enum | arrays | index("replica-stale")) | .enum) -= ["node-offline", "crash", "container-down", "unhealthy-after-move"]' >"$work/now.json"
 	go tool -modfile=tools/go.mod oasdiff breaking --fail-on WARN "$work/old.json" "$work/now.json"
 	;;
 flags)
