@@ -240,8 +240,8 @@ func TestWeek(t *testing.T) {
 		}
 		f.Logf("%d containers, %d by reservation; %d moves; the fullest node had %.0f %%, and would have had %.0f %% without moves",
 			len(f.on), byReservation, total, 100*fullest, 100*unmoved)
-		if fullest >= 1 || total == 0 && unmoved > cluster.MemoryCritical {
-			f.Error("a node was out of memory, or was not relieved")
+		if fullest >= 1 || total == 0 {
+			f.Error("a node was out of memory, or nothing was moved")
 		}
 		f.arrive()
 		f.report()
