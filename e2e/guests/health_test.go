@@ -119,7 +119,7 @@ func TestHealthCheck(t *testing.T) {
 		g.until(t, "test -e /grown")
 		g.wantHealth(t, cluster.HealthFailedBefore, "status 137", 0)
 		g.sh(t, "pidof awk")
-		must(t, "set", g.name, "--ram", "55M")
+		must(t, "set", g.name, "--ram", "53M") // it uses 47 MiB, and a check wants 8
 		g.wantHealth(t, cluster.HealthUnknown, "too little memory", 0)
 		g.sh(t, "pidof awk")
 	})
