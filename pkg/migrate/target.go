@@ -251,6 +251,9 @@ func (t *Target) arm(ctx context.Context, _ Assignment) error {
 		}
 	}
 	if t.live() {
+		if err := t.awaitSize(ctx); err != nil {
+			return err
+		}
 		if err := t.settleRestoreMode(ctx); err != nil {
 			return err
 		}
@@ -279,6 +282,18 @@ func (t *Target) arm(ctx context.Context, _ Assignment) error {
 	}
 	close(t.armed)
 	return nil
+}
+
+// awaitSize keeps a container from being taken for a small one because little of its memory has come yet.
+func (t *Target) awaitSize(ctx context.Context) error {
+	for !t.has(stepStaged) && !t.memory.sized() {
+		pause, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		err := t.awaitSwitch(pause, nil)
+		if cancel(); err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	return ctx.Err()
 }
 
 // fillLimit is how long the source waits at most until the memory that it has sent is in place. It must be less than armedLimit.

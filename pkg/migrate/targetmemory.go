@@ -6,6 +6,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/vzcluster/vzcluster/internal/prefill"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -87,6 +88,13 @@ func (m *comingMemory) coming() *pagestore.Store {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.store
+}
+
+// sized tells whether enough has come for the engine to choose how it restores. A round's duplicates are stored only at its end.
+func (m *comingMemory) sized() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.receiver != nil && (m.receiver.Complete() > 0 || prefill.Pays(m.store.Private()))
 }
 
 // seal returns the store when everything is in it.

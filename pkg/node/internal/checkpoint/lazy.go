@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/prefill"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
@@ -48,16 +49,9 @@ func (t *Restorer) keepLazyPages(ctx context.Context) error {
 	return nil
 }
 
-// pagesAtOnce is how many pages a process may have on average that CRIU is to restore all of them: it takes no longer than to arrange that they come later.
-const pagesAtOnce = 512
-
 // small tells whether a container's private memory is restored before it runs. nil: nobody knows how much it is.
 func small(memory *pagestore.Store) bool {
-	if memory == nil {
-		return false
-	}
-	processes, pages := memory.Private()
-	return pages <= uint64(processes)*pagesAtOnce
+	return memory != nil && !prefill.Pays(memory.Private())
 }
 
 // beginImages makes a small container's images of pages as soon as their pagemaps come. What fails here is done later, and takes longer then.
