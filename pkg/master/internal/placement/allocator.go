@@ -57,7 +57,7 @@ type Reports interface {
 
 // New returns the allocator of one term.
 func New(s *store.Store, reports Reports, overcommit float64) *Allocator {
-	both := &shared{used: map[string]use{}, checks: map[string]Check{}, witnesses: map[question]*witness{}}
+	both := &shared{used: map[string]use{}, checks: map[string]Check{}, witnesses: map[question]*witness{}, counted: map[string]map[question]amount{}}
 	a := newAllocator(both, s, reports, overcommit)
 	a.mirror = newAllocator(both, s, reports, overcommit)
 	return a

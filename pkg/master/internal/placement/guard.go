@@ -268,22 +268,25 @@ func (q question) compare(o question) int {
 
 // relying lists the questions whose last answer has counted on a node: all, or those for which it lacks that room now.
 func (a *Allocator) relying(node string, all bool) (found []question) {
-	takes := map[question]amount{}
-	a.shared.mu.Lock()
-	for q, w := range a.witnesses {
-		if x, ok := w.takes[node]; ok {
-			takes[q] = x
-		}
+	lacks := func(x amount) bool {
+		return all || a.model.Check(scheduler.Request{Need: cluster.Resources{CPUMilli: uint64(x[0]), MemoryBytes: uint64(x[1])},
+			Load: scheduler.Load{Memory: x[2]}, Rules: cluster.Rules{Pool: a.hosts[node].Labels[cluster.PoolLabel]}}, node) != nil
 	}
-	a.shared.mu.Unlock()
-	for _, q := range slices.SortedFunc(maps.Keys(takes), question.compare) {
-		x := takes[q]
-		r := scheduler.Request{Need: cluster.Resources{CPUMilli: uint64(x[0]), MemoryBytes: uint64(x[1])}, Load: scheduler.Load{Memory: x[2]},
-			Rules: cluster.Rules{Pool: a.hosts[node].Labels[cluster.PoolLabel]}}
-		if all || a.model.Check(r, node) != nil {
+	a.shared.mu.Lock()
+	defer a.shared.mu.Unlock()
+	var most amount
+	for _, x := range a.counted[node] {
+		most = amount{max(most[0], x[0]), max(most[1], x[1]), max(most[2], x[2])}
+	}
+	if !lacks(most) {
+		return nil
+	}
+	for q, x := range a.counted[node] {
+		if lacks(x) {
 			found = append(found, q)
 		}
 	}
+	slices.SortFunc(found, question.compare)
 	return found
 }
 

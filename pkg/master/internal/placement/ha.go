@@ -21,10 +21,9 @@ func CheckHA(tx *store.Tx, spec cluster.Spec, node string, voters int) error {
 	}
 	n, _ := tx.Nodes().Get(node)
 	id := n.Info.StorageID(spec.Storage)
-	for other := range tx.Nodes().All() {
-		if id != "" && other.Name != node && other.Info.StorageID(spec.Storage) == id {
-			return nil
-		}
+	tx.Nodes().Watch()
+	for range tx.State().Nodes().Where(func(o *cluster.Node) bool { return id != "" && o.Name != node && o.Info.StorageID(spec.Storage) == id }) {
+		return nil
 	}
 	return diag.Mark(cluster.CodeNoRoom, cluster.Ref{},
 		rpcerr.Refuse("high availability: no node but %s reaches the storage %s; 'node show' lists what each reaches", node, spec.Storage))

@@ -162,6 +162,17 @@ func (a *Allocator) witnessOf(goals []Goal, p Plan) *witness {
 func (s *shared) remember(q question, w *witness) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for node := range cmp.Or(s.witnesses[q], &witness{}).takes {
+		if delete(s.counted[node], q); len(s.counted[node]) == 0 {
+			delete(s.counted, node)
+		}
+	}
+	for node, x := range w.takes {
+		if s.counted[node] == nil {
+			s.counted[node] = map[question]amount{}
+		}
+		s.counted[node][q] = x
+	}
 	if s.witnesses[q] = w; len(w.takes)+w.tight == 0 {
 		delete(s.witnesses, q)
 	}

@@ -19,6 +19,7 @@ type shared struct {
 	used      map[string]use   // by CTID
 	checks    map[string]Check // by CTID
 	witnesses map[question]*witness
+	counted   map[string]map[question]amount // what they take, by node
 }
 
 // Check is what an agent has found in a running container.
