@@ -161,7 +161,8 @@ func (b bench) failovers(ctx context.Context, takeover time.Duration) (quiet, bu
 	all, ctx := errgroup.WithContext(ctx)
 	for i := range b.Mortal {
 		all.Go(func() (err error) {
-			if err := wait.Sleep(ctx, time.Duration(i)*apart); err != nil {
+			// In two waves: what fails over to a node whose death is not known yet waits for a second failover.
+			if err := wait.Sleep(ctx, time.Duration(i)*apart+time.Duration(i/runs)*takeover); err != nil {
 				return err
 			}
 			took[i], err = b.lose(ctx, i, takeover, i%2 == 1)
