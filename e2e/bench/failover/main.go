@@ -71,7 +71,8 @@ func measure(ctx context.Context, nodes int) (r result, err error) {
 		return r, err
 	}
 	defer os.RemoveAll(dir)
-	o := endtoend.Options{Master: filepath.Join(bin, "vzmaster"), Dir: dir, Nodes: nodes, Obey: true, Log: log.Printf}
+	o := endtoend.Options{Master: filepath.Join(bin, "vzmaster"), Dir: dir, Nodes: nodes, Obey: true, Log: log.Printf,
+		MasterArgs: []string{"--election-timeout", "5s"}} // masters and nodes share the CPUs
 	for range 2 * runs {
 		o.Mortal = append(o.Mortal, make(chan struct{}))
 	}
@@ -133,26 +134,34 @@ func middle(all []time.Duration) time.Duration {
 // fill returns when all containers run, and the standing answer knows them.
 func (b bench) fill(ctx context.Context) error {
 	spec, err := json.Marshal(cluster.Spec{Template: "bench", Storage: "shared", HA: true, Resources: cluster.Resources{MemoryBytes: 2 << 30}})
-	want, begin := each*b.Nodes, time.Now()
-	for made := 0; made < want && err == nil; made += cluster.MaxBatch {
-		name := fmt.Sprint("service", made/cluster.MaxBatch)
-		_, err = b.api.CreateBatch(ctx, &vzpb.CreateBatchRequest{OpKey: name, Name: name, SpecJson: spec, Count: uint32(min(want-made, cluster.MaxBatch)), Start: true})
+	if err != nil {
+		return err
 	}
-	for full := (time.Time{}); err == nil; {
+	want, made, begin := each*b.Nodes, 0, time.Now()
+	for full := (time.Time{}); ; {
 		var st cluster.Status
-		resp, asked := b.api.Status(ctx, &vzpb.StatusRequest{})
-		if err = decode(resp, asked, &st); full.IsZero() && st.Containers["running"] == want {
+		resp, err := b.api.Status(ctx, &vzpb.StatusRequest{})
+		switch err = decode(resp, err, &st); {
+		case err != nil:
+		case made < want && made-st.Containers["running"] < 2*cluster.MaxBatch: // few batches at a time
+			name, count := fmt.Sprint("service", made/cluster.MaxBatch), min(want-made, cluster.MaxBatch)
+			if _, err = b.api.CreateBatch(ctx, &vzpb.CreateBatchRequest{OpKey: name, Name: name, SpecJson: spec, Count: uint32(count), Start: true}); err == nil {
+				made += count
+			}
+		case full.IsZero() && st.Containers["running"] == want:
 			full = time.Now()
 			log.Printf("%d containers run after %v", want, full.Sub(begin).Round(time.Second))
-		} else if !full.IsZero() && st.Outlook != nil && st.Outlook.Checked.After(full) {
+		case !full.IsZero() && st.Outlook != nil && st.Outlook.Checked.After(full):
 			log.Printf("%d nodes cannot be emptied, and %d cannot fail over", st.Outlook.NotEmptied, st.Outlook.NoFailover)
 			return nil
 		}
-		if err == nil {
-			err = wait.Sleep(ctx, 2*time.Second)
+		if err != nil {
+			return err
+		}
+		if err := wait.Sleep(ctx, time.Second); err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 // failovers lets the mortal nodes die one after the other. Pages are open around every second failover.
