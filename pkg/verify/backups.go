@@ -13,13 +13,13 @@ const backupOverdue = 24 * time.Hour
 
 // backups finds scheduled backups that fail or do not begin.
 func backups(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		switch b := c.Backups; {
 		case b.LastError != "":
-			f(cluster.Finding{Code: "backup-failed", Object: title(c), Text: fmt.Sprintf("its last backup to %s failed: %s", b.Repository, b.LastError),
+			f(cluster.Finding{Code: "backup-failed", Object: title(*c), Text: fmt.Sprintf("its last backup to %s failed: %s", b.Repository, b.LastError),
 				Do: fmt.Sprintf("correct that, then 'vzctl-cluster backup %s --repository %s'", c.CTID, b.Repository)})
 		case b.Schedule != "" && s.Now.Sub(b.Next) > backupOverdue:
-			f(cluster.Finding{Code: "backup-overdue", Object: title(c), Cause: s.outage(c.Node),
+			f(cluster.Finding{Code: "backup-overdue", Object: title(*c), Cause: s.outage(c.Node),
 				Text: fmt.Sprintf("its backup to %s has been due since %s", b.Repository, day(b.Next)),
 				Do:   fmt.Sprintf("'vzctl-cluster job show backup/%s' says what holds it up", c.CTID)})
 		}
@@ -38,9 +38,9 @@ func missingBackups(s *Snapshot, f found) {
 		return
 	}
 	inUse, unlisted := slices.ContainsFunc(s.Containers, func(c cluster.Container) bool { return c.Backups.Schedule != "" }), 0
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		last := slices.MaxFunc([]time.Time{c.LastBackup.Taken, c.Backups.LastSuccess}, time.Time.Compare)
-		note := cluster.Finding{Code: "backup-missing", Severity: cluster.Note, Object: title(c), Text: "it has no backup in a repository"}
+		note := cluster.Finding{Code: "backup-missing", Severity: cluster.Note, Object: title(*c), Text: "it has no backup in a repository"}
 		if !last.IsZero() {
 			note.Text = "its last backup is of " + day(last)
 		}

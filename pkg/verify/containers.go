@@ -14,8 +14,8 @@ const stuckAfter = time.Minute
 
 // copies looks at every copy that a node reports: each must be the one that the records mean, or on its way out.
 func copies(s *Snapshot, f found) {
-	records := map[string]cluster.Container{}
-	for _, c := range s.Containers {
+	records := make(map[string]*cluster.Container, len(s.Containers))
+	for c := range s.containers {
 		records[c.CTID] = c
 	}
 	running := map[string][]string{}
@@ -41,18 +41,18 @@ func copies(s *Snapshot, f found) {
 			case c.Migration != "" || c.Adopt || c.Missing:
 				// Its migration, or the search for it, is about just this.
 			case cp.Epoch < c.Epoch && c.Keeps(n.Name, cp.Epoch):
-				f(cluster.Finding{Code: "kept-copy", Object: title(c), Passing: true,
+				f(cluster.Finding{Code: "kept-copy", Object: title(*c), Passing: true,
 					Text: fmt.Sprintf("node %s has not set aside its copy from before the failover (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
 					Do:   "nothing removes it; upgrade the agent there, or see its log"})
 			case c.Node == n.Name && cp.Epoch == 0 && cp.State == cluster.CopyFailed:
-				f(cluster.Finding{Code: "record-missing", Object: title(c), Passing: true, Text: "node " + n.Name + " has its root, and cannot read its record",
+				f(cluster.Finding{Code: "record-missing", Object: title(*c), Passing: true, Text: "node " + n.Name + " has its root, and cannot read its record",
 					Do: "an upgraded agent rebuilds the record; if this stays, see its log"})
 			case c.Node != n.Name || cp.Epoch < c.Epoch:
-				f(cluster.Finding{Code: "stale-copy", Object: title(c), Passing: true,
+				f(cluster.Finding{Code: "stale-copy", Object: title(*c), Passing: true,
 					Text: fmt.Sprintf("node %s has an older copy (epoch %d, %s); the container is on %s with epoch %d", n.Name, cp.Epoch, cp.State, c.Node, c.Epoch),
 					Do:   fmt.Sprintf("nothing: it is removed once %s reports the container itself as complete. If that host is lost, see 'vzctl-cluster copies %s'", c.Node, c.CTID)})
 			case cp.Epoch > c.Epoch:
-				f(cluster.Finding{Code: "newer-copy", Object: title(c), Passing: true,
+				f(cluster.Finding{Code: "newer-copy", Object: title(*c), Passing: true,
 					Text: fmt.Sprintf("node %s has a newer copy (epoch %d, %s) than the records know (%d): they are older than the hosts", n.Name, cp.Epoch, cp.State, c.Epoch),
 					Do:   "change nothing about this container; see 'Recovering' in docs/masters.md"})
 			}
@@ -72,12 +72,12 @@ func orphanAdvice(ctid string) string {
 
 // missingCopies are containers whose node reports and does not have them.
 func missingCopies(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		n, ok := s.node(c.Node)
 		if !ok || !s.reporting(n) || c.Migration != "" && !c.Missing || c.Adopt {
 			continue
 		}
-		if c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
+		if c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped || slices.ContainsFunc(n.Live.Copies, func(cp cluster.CopyInfo) bool { return cp.CTID == c.CTID }) {
 			continue
 		}
 		do := fmt.Sprintf("look at /vz/private/%s on that host: was a disk not mounted? If it is lost, 'vzctl-cluster copies %[1]s' lists what it can go on from", c.CTID)
@@ -86,16 +86,14 @@ func missingCopies(s *Snapshot, f found) {
 		} else if r := s.Replicas[c.CTID]; r != nil && r.Ready && c.Missing && c.State == cluster.ContainerStopped {
 			do += fmt.Sprintf(", and 'vzctl-cluster failover %s' takes its replica on %s", c.CTID, r.Node)
 		}
-		if !slices.ContainsFunc(n.Live.Copies, func(cp cluster.CopyInfo) bool { return cp.CTID == c.CTID }) {
-			f(cluster.Finding{Code: "copy-missing", Object: title(c), Passing: true, Text: fmt.Sprintf("node %s reports, and does not have it", c.Node),
-				Do: do})
-		}
+		f(cluster.Finding{Code: "copy-missing", Object: title(*c), Passing: true, Text: fmt.Sprintf("node %s reports, and does not have it", c.Node),
+			Do: do})
 	}
 }
 
 // notRunning are containers that are wanted running on a node that is there, and don't run.
 func notRunning(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		if c.Want != cluster.WantRunning || c.State != cluster.ContainerStopped || c.Migration != "" || c.Missing || c.Adopt {
 			continue
 		}
@@ -113,14 +111,14 @@ func notRunning(s *Snapshot, f found) {
 		if c.Reason != "" {
 			text += ": " + c.Reason
 		}
-		f(cluster.Finding{Code: "not-running", Object: title(c), Text: text, Passing: !c.StartFailed(), Do: do})
+		f(cluster.Finding{Code: "not-running", Object: title(*c), Text: text, Passing: !c.StartFailed(), Do: do})
 	}
 }
 
 func failed(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		if c.State == cluster.ContainerFailed {
-			f(cluster.Finding{Code: "not-created", Object: title(c), Text: "it could not be created: " + c.Reason,
+			f(cluster.Finding{Code: "not-created", Object: title(*c), Text: "it could not be created: " + c.Reason,
 				Do: fmt.Sprintf("'vzctl-cluster destroy %s', then create it again; it has never run", c.CTID)})
 		}
 	}
@@ -133,9 +131,9 @@ func lost(s *Snapshot, f found) {
 		do = fmt.Sprintf("bring back the hosts that are offline. If %s is lost, 'vzctl-cluster node recover %[1]s --host-is-off' and then "+
 			"'vzctl-cluster node remove %[1]s --force' end the wait for it", s.Nodes[i].Name)
 	}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		if c.Adopt {
-			f(cluster.Finding{Code: "not-found", Object: title(c), Passing: true, Text: "the records were restored, and it is not known where it is" + reason(c.Reason) + "; it was on " + c.Node,
+			f(cluster.Finding{Code: "not-found", Object: title(*c), Passing: true, Text: "the records were restored, and it is not known where it is" + reason(c.Reason) + "; it was on " + c.Node,
 				Do: fmt.Sprintf("%s; 'vzctl-cluster copies %s' lists what a failover can take", do, c.CTID)})
 		}
 	}

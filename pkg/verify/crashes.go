@@ -12,12 +12,12 @@ const crashNoted = 24 * time.Hour
 
 // crashes finds containers whose init has ended by itself.
 func crashes(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		r := c.Restarts
 		if r.Ended == 0 {
 			continue
 		}
-		one := cluster.Finding{Code: cluster.CodeCrashed, Object: title(c), Do: fmt.Sprintf("'vzctl-cluster console %s' shows its init's output", c.CTID)}
+		one := cluster.Finding{Code: cluster.CodeCrashed, Object: title(*c), Do: fmt.Sprintf("'vzctl-cluster console %s' shows its init's output", c.CTID)}
 		decide := fmt.Sprintf("; 'vzctl-cluster start %s' starts it, and 'vzctl-cluster stop %[1]s' leaves it stopped", c.CTID)
 		switch {
 		case c.NotRestarted():

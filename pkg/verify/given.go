@@ -8,9 +8,9 @@ import (
 
 // givenVolumes finds volumes that only the replica of their former container has a standby copy of.
 func givenVolumes(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		for _, g := range c.Given {
-			one := cluster.Finding{Code: "volume-kept", Severity: cluster.Note, Object: title(c), Passing: !g.Lost,
+			one := cluster.Finding{Code: "volume-kept", Severity: cluster.Note, Object: title(*c), Passing: !g.Lost,
 				Text: fmt.Sprintf("its replica keeps the volume %s, which has moved to container %s", g.Volume.Name, g.To),
 				Do:   "nothing: it goes when the replica of that container has it"}
 			if g.Lost {

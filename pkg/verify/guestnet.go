@@ -11,7 +11,7 @@ import (
 
 // guestNetworks finds running containers that lack an address, a route, a name server or a lease.
 func guestNetworks(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		g := s.Guests[c.CTID]
 		if g == nil || len(g.Missing) == 0 || c.State != cluster.ContainerRunning || c.Want != cluster.WantRunning {
 			continue
@@ -20,7 +20,7 @@ func guestNetworks(s *Snapshot, f found) {
 		if c.Spec.Net.UsesDHCP() {
 			do += ". A lease needs a DHCP client in the guest, and a server in its network"
 		}
-		f(cluster.Finding{Code: "guest-network", Object: title(c), Passing: true, Text: "the guest lacks: " + strings.Join(g.Missing, ", "), Do: do})
+		f(cluster.Finding{Code: "guest-network", Object: title(*c), Passing: true, Text: "the guest lacks: " + strings.Join(g.Missing, ", "), Do: do})
 	}
 }
 
@@ -31,22 +31,22 @@ func leaseConflicts(s *Snapshot, f found) {
 		ip      netip.Addr
 	}
 	given := map[place]string{}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		for _, netif := range c.Spec.Net.All() {
 			for _, a := range cluster.StaticAddresses(netif.Addresses) {
-				given[place{netif.Network, cluster.AddrOf(a)}] = title(c)
+				given[place{netif.Network, cluster.AddrOf(a)}] = title(*c)
 			}
 		}
 	}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		for _, netif := range c.Spec.Net.All() {
 			if !netif.DHCP() {
 				continue
 			}
 			for _, a := range s.Guests[c.CTID].Addresses(cluster.Interface{Name: netif.Name, Addresses: []string{cluster.AddressDHCP}}) {
 				ip := cluster.AddrOf(a)
-				if owner := cmp.Or(given[place{netif.Network, ip}], s.Hosts[ip]); owner != "" && owner != title(c) {
-					f(cluster.Finding{Code: "address-conflict", Object: title(c), Text: fmt.Sprintf("its DHCP server has given it %s, which %s has", ip, owner),
+				if owner := cmp.Or(given[place{netif.Network, ip}], s.Hosts[ip]); owner != "" && owner != title(*c) {
+					f(cluster.Finding{Code: "address-conflict", Object: title(*c), Text: fmt.Sprintf("its DHCP server has given it %s, which %s has", ip, owner),
 						Do: fmt.Sprintf("take that address out of the server's range, then 'vzctl-cluster restart %s'", c.CTID)})
 				}
 			}

@@ -35,13 +35,13 @@ func hostNetworks(s *Snapshot, f found) {
 				Do: "use a vxlan network, whose gateway moves; 'vzcluster-setup convert' does that for an installation of its own"})
 		}
 	}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		n := nodes[c.Node]
 		if n == nil || slices.ContainsFunc(c.Spec.Net.Needs(), func(name string) bool { return !n.Info.Net.Has(name) }) {
 			continue
 		}
 		if why := n.Info.CannotConnect(c.Spec.Net); why != "" {
-			f(cluster.Finding{Code: "cut-off", Object: title(c), Text: "its node " + c.Node + " gives it no working network: " + why, Passing: true,
+			f(cluster.Finding{Code: "cut-off", Object: title(*c), Text: "its node " + c.Node + " gives it no working network: " + why, Passing: true,
 				Do: "correct that on the host, or migrate the container"})
 		}
 	}

@@ -84,7 +84,7 @@ func nodesDown(s *Snapshot, f found) {
 			continue
 		}
 		var held []string
-		for _, c := range s.Containers {
+		for c := range s.containers {
 			if c.Node == n.Name {
 				held = append(held, c.CTID)
 			}

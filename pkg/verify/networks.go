@@ -72,16 +72,16 @@ func addressConflicts(s *Snapshot, f found) {
 			macs[a] = "node " + n.Name
 		}
 	}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		for _, a := range c.Spec.Net.AllAddresses() {
 			if host := s.Hosts[cluster.AddrOf(a)]; host != "" {
-				f(cluster.Finding{Code: "address-conflict", Object: title(c), Text: fmt.Sprintf("its address %s is also that of %s", a, host),
+				f(cluster.Finding{Code: "address-conflict", Object: title(*c), Text: fmt.Sprintf("its address %s is also that of %s", a, host),
 					Do: fmt.Sprintf("give it another: 'vzctl-cluster set %s --ipdel %s --ipadd ADDR'", c.CTID, cluster.AddrOf(a))})
 			}
 		}
 		for _, i := range c.Spec.Net.All() {
 			if host := macs[i.MAC]; host != "" {
-				f(cluster.Finding{Code: "address-conflict", Object: title(c), Text: fmt.Sprintf("the MAC address of its %s is also that of %s", i.Name, host),
+				f(cluster.Finding{Code: "address-conflict", Object: title(*c), Text: fmt.Sprintf("the MAC address of its %s is also that of %s", i.Name, host),
 					Do: "give the host another, or the container: --netif with mac=, or a clone for eth0"})
 			}
 		}
@@ -90,10 +90,10 @@ func addressConflicts(s *Snapshot, f found) {
 
 // foreignPorts finds containers that were on a bridge before a network was created on it, or before such bridges were refused.
 func foreignPorts(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		for _, def := range s.Networks {
 			if def.OwnsBridge(c.Spec.Net.Bridge) {
-				f(cluster.Finding{Code: "foreign-port", Object: title(c), Text: fmt.Sprintf("it is on %s, the bridge of network %s, without being in that network", c.Spec.Net.Bridge, def.Name),
+				f(cluster.Finding{Code: "foreign-port", Object: title(*c), Text: fmt.Sprintf("it is on %s, the bridge of network %s, without being in that network", c.Spec.Net.Bridge, def.Name),
 					Do: fmt.Sprintf("'vzctl-cluster set %s --network %s', or give it another --bridge", c.CTID, def.Name)})
 			}
 		}

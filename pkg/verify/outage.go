@@ -33,7 +33,7 @@ func containersDown(s *Snapshot, f found) {
 			}
 		}
 	}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		cause := s.outage(c.Node)
 		if cause.Code == "" || c.Want != cluster.WantRunning && !c.Reboot || c.Adopt || c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
 			continue
@@ -45,7 +45,7 @@ func containersDown(s *Snapshot, f found) {
 		case c.Spec.HA:
 			why, passing = "it has not failed over yet", true
 		}
-		f(cluster.Finding{Code: cluster.CodeContainerDown, Object: title(c), Cause: cause, Passing: passing,
+		f(cluster.Finding{Code: cluster.CodeContainerDown, Object: title(*c), Cause: cause, Passing: passing,
 			Text: fmt.Sprintf("its node %s is offline, and %s", c.Node, why),
 			Do:   fmt.Sprintf("bring the node back, or see 'vzctl-cluster failover %s --dry-run'", c.CTID)})
 	}

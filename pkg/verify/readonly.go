@@ -8,7 +8,7 @@ import (
 
 // readOnlyRoots finds containers whose file system takes no writes.
 func readOnlyRoots(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		if counters := s.Counters[c.CTID]; counters == nil || !counters.RootReadOnly {
 			continue
 		}
@@ -22,6 +22,6 @@ func readOnlyRoots(s *Snapshot, f found) {
 			what = "its image on node " + c.Node
 			do = fmt.Sprintf("see that /vz on %s has free space and is writable; 'vzctl-cluster restart %s' then checks the image and mounts it again", c.Node, c.CTID)
 		}
-		f(cluster.Finding{Code: "root-read-only", Object: title(c), Text: "its root is read-only: " + what + " is not writable", Do: do})
+		f(cluster.Finding{Code: "root-read-only", Object: title(*c), Text: "its root is read-only: " + what + " is not writable", Do: do})
 	}
 }

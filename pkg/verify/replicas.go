@@ -22,7 +22,7 @@ var replicaAdvice = map[cluster.ReplicaFault]string{
 
 // replicas finds containers whose replica is missing, is not kept current, or would fail with the original.
 func replicas(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		r := s.Replicas[c.CTID]
 		if r == nil || c.Adopt || c.Missing || c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
 			continue
@@ -32,7 +32,7 @@ func replicas(s *Snapshot, f found) {
 			what += " on " + r.Node
 		}
 		if r.Fault != "" {
-			one := cluster.Finding{Code: "replica-" + string(r.Fault), Object: title(c), Passing: true, Text: what + ": " + r.Problem,
+			one := cluster.Finding{Code: "replica-" + string(r.Fault), Object: title(*c), Passing: true, Text: what + ": " + r.Problem,
 				Cause: s.outage(c.Node, r.Node), Do: replicaAdvice[r.Fault] + "; " + move}
 			if r.Fault == cluster.ReplicaFilling && !c.Spec.HA {
 				one.Severity = cluster.Note
@@ -47,30 +47,30 @@ func replicas(s *Snapshot, f found) {
 			if c.Spec.MaxDataLoss > 0 {
 				text += fmt.Sprintf(" and --max-data-loss %v", c.Spec.MaxDataLoss)
 			}
-			f(cluster.Finding{Code: "replica-stale", Object: title(c), Text: text, Cause: s.outage(c.Node, r.Node),
+			f(cluster.Finding{Code: "replica-stale", Object: title(*c), Text: text, Cause: s.outage(c.Node, r.Node),
 				Do: fmt.Sprintf("'vzctl-cluster show %s' has the last round; none runs during a migration", c.CTID)})
 		}
 		owner, _ := s.node(c.Node)
 		other, _ := s.node(r.Node)
 		if domain := c.Spec.SharedDomain(owner.Node, other.Node); domain != "" && c.Spec.Replica != "" {
-			f(cluster.Finding{Code: "replica-domain", Object: title(c), Passing: true, Text: fmt.Sprintf("%s shares the failure domain %s with %s", what, domain, c.Node), Do: move})
+			f(cluster.Finding{Code: "replica-domain", Object: title(*c), Passing: true, Text: fmt.Sprintf("%s shares the failure domain %s with %s", what, domain, c.Node), Do: move})
 		}
 		if c.HAPending && c.Spec.Replica != "" && c.Want == cluster.WantRunning {
-			f(cluster.Finding{Code: "ha-pending", Object: title(c), Passing: true, Text: "node " + c.Node + " does not guard it, so it would not fail over",
+			f(cluster.Finding{Code: "ha-pending", Object: title(*c), Passing: true, Text: "node " + c.Node + " does not guard it, so it would not fail over",
 				Do: "see the log of its agent"})
 		}
 	}
 }
 
 func keptCopies(s *Snapshot, f found) {
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		for _, k := range cmp.Or(s.Replicas[c.CTID], &cluster.ReplicaStatus{}).Kept {
 			do := fmt.Sprintf("save what you need from it, then 'vzctl-cluster drop-kept %s --node %s'", c.CTID, k.Node)
 			if owner, _ := s.node(c.Node); c.Missing || c.Adopt || c.Replica.Promote || c.StartFailed() || !owner.State.Reporting() {
 				do = fmt.Sprintf("keep it while the container's own files are out of reach; see 'vzctl-cluster copies %s'", c.CTID)
 			}
 			if !k.Drop {
-				f(cluster.Finding{Code: "kept-copy", Severity: cluster.Note, Object: title(c),
+				f(cluster.Finding{Code: "kept-copy", Severity: cluster.Note, Object: title(*c),
 					Text: fmt.Sprintf("a copy that may have writes which it lacks is kept since %s: %s", day(k.At), k.Where()),
 					Do:   do})
 			}
@@ -81,7 +81,7 @@ func keptCopies(s *Snapshot, f found) {
 // strayStandby finds replicas and kept copies of containers that the records have never known.
 func strayStandby(s *Snapshot, f found) {
 	known := map[string]bool{}
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		known[c.CTID] = true
 	}
 	for _, n := range s.Nodes {

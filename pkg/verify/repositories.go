@@ -17,7 +17,7 @@ func unknownRepositories(s *Snapshot, f found) {
 		return
 	}
 	tells := func(n Node) bool { return n.Info.Features.Format >= cluster.Format5 }
-	for _, c := range s.Containers {
+	for c := range s.containers {
 		name := c.Backups.Repository
 		if c.Backups.Schedule == "" {
 			continue
@@ -26,7 +26,7 @@ func unknownRepositories(s *Snapshot, f found) {
 		if own.KnowsRepository(name) {
 			continue
 		}
-		finding := cluster.Finding{Code: "repository-unknown", Object: title(c), Passing: true,
+		finding := cluster.Finding{Code: "repository-unknown", Object: title(*c), Passing: true,
 			Do: fmt.Sprintf("install restic and put %s.env into --restic-dir on every node, or correct the name with 'vzctl-cluster backup-schedule set %s'", name, c.CTID)}
 		switch known := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.KnowsRepository(name) }); {
 		case tells(own) && known:

@@ -97,6 +97,12 @@ func Check(s Snapshot) []cluster.Finding {
 	return out
 }
 
+// containers yields each without a copy: a record is large, and most checks read a field or two.
+func (s *Snapshot) containers(yield func(*cluster.Container) bool) {
+	for i := 0; i < len(s.Containers) && yield(&s.Containers[i]); i++ {
+	}
+}
+
 // node returns a node by name.
 func (s *Snapshot) node(name string) (Node, bool) {
 	if s.nodeAt == nil {
