@@ -272,7 +272,7 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		f.report()
 		for i := range *weekNodes {
 			if r := f.seen.Nodes[fmt.Sprint("n", i)]; i/rackSize%3 == 0 {
-				r.Used.MemoryBytes += uint64(11+i/rackSize%7) << 30
+				r.Used.MemoryBytes += uint64(11+i/rackSize/3%7*6) << 30
 			}
 		}
 		if r := f.seen.Nodes[dead]; r != nil {
@@ -324,4 +324,7 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		f.update(func(tx *store.Tx) { tx.Nodes().Put(node) })
 	}
 	f.Logf("as foretold, %d nodes failed over, %d after others had made room, and %d did not", yes, withRoom, no)
+	if *weekNodes >= 100 && min(yes, withRoom, no) == 0 {
+		f.Error("one kind of answer was not tried")
+	}
 }
