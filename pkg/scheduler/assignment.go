@@ -37,6 +37,8 @@ type attempt struct {
 	wanting bool
 	first   int  // of its moves
 	anyhow  bool // no order is needed
+
+	roomiest map[int32]int32 // by selector: see [assignment.stranded]
 }
 
 // option is a node for an item.
@@ -92,7 +94,7 @@ func (a *assignment) lookWork() int { return len(a.nodes) + 20 }
 
 // try moves all items with at most so many extra moves, or changes nothing.
 func (a *assignment) try(items []item, t attempt, lifts int) bool {
-	a.attempt, a.first = t, len(a.moves)
+	a.attempt, a.first, a.roomiest = t, len(a.moves), map[int32]int32{}
 	var todo *stack
 	was := make([]int32, len(items))
 	for k, it := range slices.Backward(items) {
@@ -371,6 +373,7 @@ func (a *assignment) inTheWay(mv move, g int32, lifts int) []int32 {
 }
 
 // neighbours lists the containers that could make room on a move's node: first the smallest that is enough alone, then the largest.
+// Those that would need room themselves come last: each begins a search of its own, which can use up all the work.
 func (a *assignment) neighbours(mv move, lifts int) (out []int32) {
 	var lack, most, sum room
 	scarce := 0
@@ -405,7 +408,31 @@ func (a *assignment) neighbours(mv move, lifts int) (out []int32) {
 		return -a.need[j][scarce]
 	}
 	slices.SortFunc(out, func(x, y int32) int { return cmp.Or(cmp.Compare(size(x), size(y)), byID(a.cts[x].ID, a.cts[y].ID)) })
-	return out
+	var last []int32
+	out = slices.DeleteFunc(out, func(j int32) bool {
+		if lifts == 1 || !a.stranded(j) {
+			return false
+		}
+		last = append(last, j)
+		return true
+	})
+	return append(out, last...)
+}
+
+// stranded guesses whether no node has room for container j. It looks only at the one that had most for its selector in this attempt.
+func (a *assignment) stranded(j int32) bool {
+	best, known := a.roomiest[a.sel[j]]
+	if !known {
+		best = -1
+		for n := range int32(len(a.nodes)) {
+			if a.flags[n]&nodeOpen != 0 && a.bad[a.sel[j]][n] == 0 &&
+				(best < 0 || cmp.Or(cmp.Compare(a.slack(j, n), a.slack(j, best)), cmp.Compare(a.nodes[best].Name, a.nodes[n].Name)) > 0) {
+				best = n
+			}
+		}
+		a.roomiest[a.sel[j]], a.work = best, a.work-a.lookWork()
+	}
+	return best < 0 || best == a.home[j] || !a.needOn(j, best).within(a.free[best])
 }
 
 // yields tells whether container j may be moved to make room.
