@@ -57,7 +57,8 @@ type Reports interface {
 
 // New returns the allocator of one term.
 func New(s *store.Store, reports Reports, overcommit float64) *Allocator {
-	both := &shared{used: map[string]use{}, checks: map[string]Check{}, witnesses: map[question]*witness{}, counted: map[string]map[question]amount{}}
+	both := &shared{used: map[string]use{}, checks: map[string]Check{}, witnesses: map[question]*witness{}, counted: map[string]map[question]amount{},
+		plans: map[string][]scheduler.Step{}}
 	a := newAllocator(both, s, reports, overcommit)
 	a.mirror = newAllocator(both, s, reports, overcommit)
 	return a
@@ -193,6 +194,7 @@ func (a *Allocator) sync(st *store.State) {
 	for _, name := range lost {
 		a.model.RemoveNode(name)
 		delete(a.hosts, name)
+		a.forgetPlan(name)
 	}
 	for _, n := range nodes {
 		a.setHost(a.node(n))

@@ -33,6 +33,7 @@ type Leeway struct {
 
 	quick   bool // any fair node will do
 	explain bool // fill in Others and the causes
+	recall  bool // the goals are those of a failover, which may follow its last plan
 }
 
 // Plan says where containers go that lose their node.
@@ -64,7 +65,12 @@ const fewNodes = 32
 func (tx *Txn) PlanLoss(goals []Goal, l Leeway) Plan {
 	tx.Nodes().Watch()
 	tx.a.measureFree()
-	return tx.a.planLoss(goals, l)
+	l.recall = true
+	p := tx.a.planLoss(goals, l)
+	if l.Search {
+		tx.a.keepPlan(goals, p)
+	}
+	return p
 }
 
 // planLoss is the one planner of failovers, and of the standing answer about them. Containers with a higher priority come first.
@@ -107,10 +113,16 @@ func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 		later.Waits = true
 		consider(later)
 	}
-	if p.curable() {
-		found := a.search(goals, p, l)
-		found.Waits = len(found.Room)+len(settled.before) > 0
-		consider(found)
+	ways := []func([]Goal, Plan, Leeway) Plan{a.recall, a.search}
+	if l.explain { // there is time, and a new plan may be shorter
+		slices.Reverse(ways)
+	}
+	for _, find := range ways {
+		if p.curable() {
+			found := find(goals, p, l)
+			found.Waits = len(found.Room)+len(settled.before) > 0
+			consider(found)
+		}
 	}
 	return p
 }
@@ -347,9 +359,16 @@ func (a *Allocator) search(goals []Goal, first Plan, l Leeway) Plan {
 		least := wanted[i].Priority
 		found = a.relocate(slices.DeleteFunc(wanted, func(g Goal) bool { return g.Priority < least }), l)
 	}
+	return a.complete(found.Steps, goals, l)
+}
+
+// complete makes a plan of some steps, and places the other goals in the room that they leave.
+func (a *Allocator) complete(steps []scheduler.Step, goals []Goal, l Leeway) Plan {
+	t := trial{model: a.model}
+	defer t.undo()
 	placed := map[string]scheduler.Step{}
 	var room []scheduler.Step
-	for _, s := range found.Steps {
+	for _, s := range steps {
 		if t.move(s.Container, s.To); s.RoomFor != "" {
 			room = append(room, s)
 		} else {
@@ -367,13 +386,18 @@ func (a *Allocator) relocate(goals []Goal, l Leeway) scheduler.Relocation {
 	for i, g := range goals {
 		all[i] = scheduler.Goal{ID: g.CTID, To: g.To, How: g.How}
 	}
+	return scheduler.Relocate(a.model, all, scheduler.Latitude{MakeRoom: !l.Stay && a.at.FormatInForce() >= cluster.Format5, MoveGroups: true, Relax: l.Relax, Keep: a.staying(l)})
+}
+
+// staying lists containers that make no room.
+func (a *Allocator) staying(l Leeway) map[string]bool {
 	keep := maps.Clone(a.planned.ctids)
 	for ctid, cl := range a.taken.by {
 		if l.Keep[ctid] || len(a.LastCheck(ctid, cl.runGen).Blockers) > 0 {
 			keep[ctid] = true
 		}
 	}
-	return scheduler.Relocate(a.model, all, scheduler.Latitude{MakeRoom: !l.Stay && a.at.FormatInForce() >= cluster.Format5, MoveGroups: true, Relax: l.Relax, Keep: keep})
+	return keep
 }
 
 // amount is promised CPU and memory, and memory in use.

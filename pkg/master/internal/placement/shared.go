@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
 // shared is what an [Allocator] and its mirror know together, beside the records.
@@ -20,6 +21,7 @@ type shared struct {
 	checks    map[string]Check // by CTID
 	witnesses map[question]*witness
 	counted   map[string]map[question]amount // what they take, by node
+	plans     map[string][]scheduler.Step    // by node: see [Allocator.keepPlan]
 }
 
 // Check is what an agent has found in a running container.
