@@ -194,7 +194,7 @@ func (a *Allocator) sync(st *store.State) {
 	for _, name := range lost {
 		a.model.RemoveNode(name)
 		delete(a.hosts, name)
-		a.forgetPlan(name)
+		a.keepPlan(name, nil)
 	}
 	for _, n := range nodes {
 		a.setHost(a.node(n))

@@ -55,7 +55,7 @@ func Mean(f load.Figures) cluster.Load { return f.Mean }
 // Snapshot is the cluster as the scheduler sees it, with what is really used and what jobs have reserved. It takes no lock.
 func (a *Allocator) Snapshot(st *store.State, figures load.Snapshot, of func(load.Figures) cluster.Load) scheduler.Snapshot {
 	nodes := slices.Collect(st.Nodes().Values())
-	cts := slices.Collect(st.Containers().Values())
+	cts := slices.AppendSeq(make([]cluster.Container, 0, st.Containers().Len()), st.Containers().Values())
 	var migs []cluster.Migration
 	for m := range st.Migrations().All() {
 		if !m.Closed {

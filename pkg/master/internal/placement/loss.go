@@ -33,7 +33,6 @@ type Leeway struct {
 
 	quick   bool // any fair node will do
 	explain bool // fill in Others and the causes
-	recall  bool // the goals are those of a failover, which may follow its last plan
 }
 
 // Plan says where containers go that lose their node.
@@ -65,10 +64,9 @@ const fewNodes = 32
 func (tx *Txn) PlanLoss(goals []Goal, l Leeway) Plan {
 	tx.Nodes().Watch()
 	tx.a.measureFree()
-	l.recall = true
 	p := tx.a.planLoss(goals, l)
 	if l.Search {
-		tx.a.keepPlan(goals, p)
+		p = tx.a.orKept(p, goals, l)
 	}
 	return p
 }
@@ -113,16 +111,10 @@ func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 		later.Waits = true
 		consider(later)
 	}
-	ways := []func([]Goal, Plan, Leeway) Plan{a.recall, a.search}
-	if l.explain { // there is time, and a new plan may be shorter
-		slices.Reverse(ways)
-	}
-	for _, find := range ways {
-		if p.curable() {
-			found := find(goals, p, l)
-			found.Waits = len(found.Room)+len(settled.before) > 0
-			consider(found)
-		}
+	if p.curable() {
+		found := a.search(goals, p, l)
+		found.Waits = len(found.Room)+len(settled.before) > 0
+		consider(found)
 	}
 	return p
 }

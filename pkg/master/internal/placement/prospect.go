@@ -53,7 +53,7 @@ func (in Inspector) Failover(node string, goals []Goal, due []scheduler.Step, ke
 	p := in.a.without(q, goals, Leeway{Search: true, Keep: keep, explain: true})
 	if node != "" {
 		in.a.remember(q, in.a.witnessOf(goals, p))
-		in.a.keepPlan(goals, p)
+		in.a.keepPlan(node, p.inOrder(goals))
 	}
 	return p
 }
@@ -143,7 +143,7 @@ func (a *Allocator) without(q question, goals []Goal, l Leeway) Plan {
 		}
 		a.setHost(n)
 	}
-	l.Relax, l.quick, l.recall = a.settings.Relax, true, q.dies
+	l.Relax, l.quick = a.settings.Relax, true
 	return a.planLoss(goals, l)
 }
 

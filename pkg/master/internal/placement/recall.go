@@ -4,70 +4,81 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
-// keepPlan remembers the steps of a failover for each node that it empties. A search is bounded, so after a slight change it may miss
-// a plan that still fits: the standing answer's yes, or the rest of a failover whose first moves have ended.
-func (a *Allocator) keepPlan(goals []Goal, p Plan) {
+// orKept returns p, or what is left of the last plan for the goals' nodes if that places more, and keeps the result. A search is
+// bounded, so after a slight change it may miss a plan that still fits: the standing answer's, or one whose first moves have ended.
+func (a *Allocator) orKept(p Plan, goals []Goal, l Leeway) Plan {
+	var dead []string
+	for _, g := range goals {
+		if c, _ := a.model.Container(g.CTID); a.hosts[c.Node].State != cluster.NodeOnline && !slices.Contains(dead, c.Node) {
+			dead = append(dead, c.Node)
+		}
+	}
+	if kept := a.keptSteps(dead); p.curable() && len(kept) > 0 {
+		if old := a.follow(kept, goals, l); old.beats(p, goals) {
+			p = old
+		}
+	}
+	steps := p.inOrder(goals)
+	for _, node := range dead {
+		a.keepPlan(node, steps)
+	}
+	return p
+}
+
+// inOrder lists the moves that make room, and then those of the goals.
+func (p Plan) inOrder(goals []Goal) []scheduler.Step {
 	steps := slices.Clone(p.Room)
 	for _, g := range goals {
 		if s, placed := p.Steps[g.CTID]; placed && !g.Idle {
 			steps = append(steps, s)
 		}
 	}
-	a.shared.mu.Lock()
-	defer a.shared.mu.Unlock()
-	for _, g := range goals {
-		c, _ := a.model.Container(g.CTID)
-		a.plans[c.Node] = steps
+	return steps
+}
+
+func (s *shared) keepPlan(node string, steps []scheduler.Step) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.plans[node] = steps; len(steps) == 0 {
+		delete(s.plans, node)
 	}
 }
 
-func (s *shared) forgetPlan(node string) {
+// keptSteps joins the plans of some nodes. No container has two steps.
+func (s *shared) keptSteps(nodes []string) (steps []scheduler.Step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.plans, node)
-}
-
-// keptSteps returns those of the goals' nodes. No container has two.
-func (a *Allocator) keptSteps(goals []Goal) (steps []scheduler.Step) {
-	a.shared.mu.Lock()
-	defer a.shared.mu.Unlock()
-	nodes, moved := map[string]bool{}, map[string]bool{}
-	for _, g := range goals {
-		c, _ := a.model.Container(g.CTID)
-		if nodes[c.Node] {
-			continue
-		}
-		nodes[c.Node] = true
-		for _, s := range a.plans[c.Node] {
-			if !moved[s.Container] {
-				steps, moved[s.Container] = append(steps, s), true
+	moved := map[string]bool{}
+	for _, node := range nodes {
+		for _, step := range s.plans[node] {
+			if !moved[step.Container] {
+				steps, moved[step.Container] = append(steps, step), true
 			}
 		}
 	}
 	return steps
 }
 
-// recall follows what is left of the kept plan, if that gives each of its goals a node. Else it returns first.
-func (a *Allocator) recall(goals []Goal, first Plan, l Leeway) Plan {
-	kept := a.keptSteps(goals)
-	if !l.recall || len(kept) == 0 {
-		return first
-	}
+// follow makes a plan of those steps that are still to do and can be done. It is empty unless each goal among them gets its node.
+func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway) Plan {
+	settled := a.settle(goals)
+	defer settled.undo()
 	wanted, staying, roomFor := map[string]Goal{}, a.staying(l), map[string]string{}
 	for _, g := range goals {
 		wanted[g.CTID] = g
 	}
 	var moves []scheduler.Goal
-	for _, s := range kept {
+	for _, s := range steps {
 		c, _ := a.model.Container(s.Container)
 		switch g, goal := wanted[s.Container]; {
-		case c.Node != s.From || g.Idle:
+		case c.Node != s.From:
 		case goal:
 			moves = append(moves, scheduler.Goal{ID: g.CTID, To: cmp.Or(g.To, s.To), How: g.How})
-		case s.RoomFor == "" || staying[c.ID]:
+		case s.RoomFor == "" || staying[c.ID] || a.hosts[c.Node].State != cluster.NodeOnline:
 		case c.Fixed == "":
 			moves, roomFor[c.ID] = append(moves, scheduler.Goal{ID: c.ID, To: s.To, How: scheduler.Live}), s.RoomFor
 		case c.Yields:
@@ -77,11 +88,13 @@ func (a *Allocator) recall(goals []Goal, first Plan, l Leeway) Plan {
 	found := scheduler.Relocate(a.model, moves, scheduler.Latitude{Relax: l.Relax})
 	for i, s := range found.Steps {
 		if found.Steps[i].RoomFor = roomFor[s.Container]; roomFor[s.Container] != "" && len(s.Relaxed) > 0 {
-			return first
+			return Plan{}
 		}
 	}
 	if slices.ContainsFunc(found.Stuck, func(s scheduler.Stuck) bool { return roomFor[s.Container] == "" }) {
-		return first
+		return Plan{}
 	}
-	return a.complete(found.Steps, goals, l)
+	p := a.complete(found.Steps, goals, l)
+	p.Waits = len(p.Room)+len(settled.before) > 0
+	return p
 }

@@ -21,7 +21,7 @@ type shared struct {
 	checks    map[string]Check // by CTID
 	witnesses map[question]*witness
 	counted   map[string]map[question]amount // what they take, by node
-	plans     map[string][]scheduler.Step    // by node: see [Allocator.keepPlan]
+	plans     map[string][]scheduler.Step    // by node: the last plan of its failover
 }
 
 // Check is what an agent has found in a running container.

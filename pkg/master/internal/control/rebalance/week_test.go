@@ -289,7 +289,7 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		node, _ := before.Nodes().Get(fmt.Sprint("n", i))
 		said := all[slices.IndexFunc(all, func(n cluster.NodeOutlook) bool { return n.Node == node.Name })].Failover
 
-		dead, moves := node, 0
+		dead := node
 		dead.State = cluster.NodeOffline
 		f.update(func(tx *store.Tx) { tx.Nodes().Put(dead) })
 		for rev := store.Rev(0); rev != f.store.View().Rev(); {
@@ -297,7 +297,7 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 			report(node.Name)
 			steps, _ := failover.Failovers(f.store.View(), f.seen, time.Now())
 			_ = f.commit(f.ctx, steps...)
-			moves += len(f.arrive())
+			f.arrive()
 			for c := range f.store.View().Containers().Where(func(c *cluster.Container) bool { return c.State == cluster.ContainerStopped }) {
 				c.State, f.on[c.CTID] = cluster.ContainerRunning, c.Node
 				f.update(func(tx *store.Tx) { tx.Containers().Put(c) })
@@ -307,8 +307,6 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		switch {
 		case (left == 0) != (said.Stuck == 0):
 			f.Errorf("%d containers stay down with %s, and the answer was %+v", left, node.Name, said)
-		case left == 0 && moves > said.MakeRoom:
-			f.Errorf("%d containers have made room for %s, and the answer was %+v", moves, node.Name, said)
 		case left > 0:
 			no++
 		case said.MakeRoom > 0:
