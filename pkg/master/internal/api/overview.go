@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/outlook"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -30,10 +32,13 @@ func (s *Server) Overview(ctx context.Context, r *vzpb.OverviewRequest) (*vzpb.O
 	if err != nil {
 		return nil, err
 	}
-	out := cluster.Overview{Status: s.status(st), Nodes: []cluster.NodeSummary{}, Moves: openMoves(st, seen)}
-	all, now := summarizeNodes(st), s.present(st, seen)
-	for n := range st.Nodes().Values() {
-		sum := all[n.Name]
+	all, err := s.summary(ctx, st)
+	if err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	out, now := cluster.Overview{Status: all.status, Nodes: []cluster.NodeSummary{}, Moves: openMoves(st, seen)}, s.present(st, seen)
+	for n := range all.of.Nodes().Values() {
+		sum := all.nodes[n.Name]
 		if n.State == cluster.NodeOnline {
 			out.Capacity, out.Reserved = out.Capacity.Add(sum.Capacity), out.Reserved.Add(sum.Reserved)
 		}
@@ -48,6 +53,22 @@ func (s *Server) Overview(ctx context.Context, r *vzpb.OverviewRequest) (*vzpb.O
 		out.Nodes[i].Load = now.hostLoad(out.Nodes[i].Name)
 	}
 	return withJSON(&vzpb.OverviewResponse{}, out)
+}
+
+// summary is the part of an overview that takes a look at each container.
+type summary struct {
+	of     *store.State
+	status cluster.Status
+	nodes  map[string]*cluster.NodeSummary
+}
+
+// summary may be as old as a page's period of refresh in a large cluster.
+func (s *Server) summary(ctx context.Context, st *store.State) (summary, error) {
+	work := func() summary { return summary{st, s.status(st), summarizeNodes(st)} }
+	if t := s.term.Load(); t != nil && st.Containers().Len() > outlook.Small {
+		return t.summed.get(ctx, 3*time.Second, work)
+	}
+	return work(), nil
 }
 
 func summarizeNodes(st *store.State) map[string]*cluster.NodeSummary {

@@ -59,7 +59,8 @@ type Term struct {
 	Maintenance *maintenance.Controller
 	Outlook     *outlook.Controller
 
-	verified sharedFindings
+	verified shared[[]cluster.Finding]
+	summed   shared[summary]
 }
 
 // Server is the Cluster service. Most calls reach it on the leader only: see forward.go.

@@ -15,7 +15,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
-	"github.com/vzcluster/vzcluster/pkg/turn"
 	"github.com/vzcluster/vzcluster/pkg/verify"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -30,9 +29,10 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 	}
 	var findings []cluster.Finding
 	if t := s.term.Load(); t != nil && (r.Limit > 0 || r.Ctid != "") && st.Containers().Len() > outlook.Small { // pages ask again and again
-		if findings, err = t.verified.get(ctx, func() []cluster.Finding { return s.findings(ctx, st, seen) }); err != nil {
+		if findings, err = t.verified.get(ctx, 30*time.Second, func() []cluster.Finding { return s.findings(ctx, st, seen) }); err != nil {
 			return nil, rpcerr.ToStatus(err)
 		}
+		findings = slices.Clone(findings)
 	} else {
 		findings = s.findings(ctx, st, seen)
 	}
@@ -63,28 +63,6 @@ func (s *Server) findings(ctx context.Context, st *store.State, seen session.Sna
 	return all
 }
 
-// sharedFindings lets the callers of some seconds share one verification, which takes at most a tenth of a CPU.
-type sharedFindings struct {
-	turn     turn.Turn
-	findings []cluster.Finding
-	until    time.Time
-}
-
-func (v *sharedFindings) get(ctx context.Context, verify func() []cluster.Finding) ([]cluster.Finding, error) {
-	if err := v.turn.LockContext(ctx); err != nil {
-		return nil, err
-	}
-	defer v.turn.Unlock()
-	if begin := time.Now(); begin.After(v.until) {
-		found := verify()
-		if err := ctx.Err(); err != nil { // it may lack some
-			return nil, err
-		}
-		v.findings, v.until = found, time.Now().Add(min(9*time.Since(begin), 30*time.Second))
-	}
-	return slices.Clone(v.findings), nil
-}
-
 func urgency(f cluster.Finding) int {
 	if f.Severity != cluster.Problem {
 		return -1
@@ -106,10 +84,13 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, a *outlook
 		one.Standby = seen.Nodes[n.Name].Standby()
 		out.Nodes = append(out.Nodes, one)
 	}
-	out.Counters, out.Guests = map[string]*cluster.Counters{}, map[string]*cluster.GuestNetwork{}
+	out.Counters, out.Guests = make(map[string]*cluster.Counters, st.Containers().Len()), map[string]*cluster.GuestNetwork{}
 	out.Replicas, out.Containers = map[string]*cluster.ReplicaStatus{}, make([]cluster.Container, 0, st.Containers().Len())
 	for c := range st.Containers().All() {
-		out.Counters[c.CTID], out.Replicas[c.CTID] = p.counters(c), p.replica(c)
+		out.Counters[c.CTID] = p.counters(c)
+		if r := p.replica(c); r != nil {
+			out.Replicas[c.CTID] = r
+		}
 		if u := seen.UsageOf(c); u != nil && u.Network != nil && p.nodeState(c.Node).Reporting() {
 			out.Guests[c.CTID] = u.Network
 		}

@@ -19,7 +19,7 @@ func (ctl *Controller) Retries(st *store.State, seen session.Snapshot, now time.
 	if meta, _ := st.Meta(); meta.HA.Disarmed {
 		return nil, time.Time{}
 	}
-	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.HA }) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.HA && c.State == cluster.ContainerStopped }) {
 		switch {
 		case failover.Failed(c):
 		case failover.Leaving(c) && hasLetGo(c, seen.Nodes[c.Node]):

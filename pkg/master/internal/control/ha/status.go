@@ -43,6 +43,7 @@ func Status(st *store.State, outlooks map[string]Outlook, seen session.Snapshot,
 	for n := range st.Nodes().Values() {
 		states[n.Name] = n.State
 	}
+	out.Containers = slices.Grow(out.Containers, len(outlooks))
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.HA }) {
 		o := outlooks[c.CTID]
 		if o.Node != c.Node {

@@ -247,6 +247,10 @@ func observeAll(st *store.State, c cluster.Container, owner cluster.Node, m *clu
 
 // Containers is the reconciler that writes what is of containers.
 func (ctl *Controller) Containers(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+	owners := make(map[string]cluster.Node, st.Nodes().Len())
+	for n := range st.Nodes().Values() {
+		owners[n.Name] = n
+	}
 	for c := range st.Containers().All() {
 		if c.Adopt {
 			continue // nobody knows yet whose it is
@@ -257,8 +261,7 @@ func (ctl *Controller) Containers(st *store.State, seen session.Snapshot, now ti
 				return nil, nil
 			}})
 		}
-		owner, _ := st.Nodes().Get(c.Node)
-		o := observeAll(st, c, owner, record.OpenMigration(st.Migrations(), c), seen.Nodes[c.Node], now)
+		o := observeAll(st, c, owners[c.Node], record.OpenMigration(st.Migrations(), c), seen.Nodes[c.Node], now)
 		wake = reconcile.Soonest(wake, o.wake)
 		if !o.gone && record.SameContainer(c, o.c) {
 			continue
