@@ -262,25 +262,42 @@ func (f *fleet) execute(ctl *Controller) {
 	}
 }
 
-// loseEach lets each node die in turn, and compares what the failover leaves on it with the standing answer. A third of the racks lack
-// room, since their hosts have come to need memory themselves.
+// loseEach lets each node die in turn, and compares what the failover leaves on it with the standing answer. In some racks the hosts
+// have come to need memory themselves: in a third so much that others must make room, and in a few that are full nothing may move.
 func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) {
 	for c := range f.curves { // time stands still
 		f.curves[c] = curve{limit: float64(f.curves[c].at(time.Now())), base: 1}
 	}
+	pinned := func(node int) bool { return node/rackSize%9 == 4 }
+	for i := range *weekNodes {
+		for c := range f.store.View().ContainersOn(fmt.Sprint("n", i)) {
+			if c.Spec.NoRebalance = pinned(i); c.Spec.NoRebalance {
+				f.update(func(tx *store.Tx) { tx.Containers().Put(c) })
+			}
+		}
+	}
+	f.report()
+	taken, impossible := make([]uint64, *weekNodes), map[int]bool{} // by node, and by rack
+	for i := range taken {
+		used := f.seen.Nodes[fmt.Sprint("n", i)].Used.MemoryBytes
+		if pinned(i) {
+			taken[i] = nodeMemory*93/100 - used
+		} else if i/rackSize%3 == 0 {
+			taken[i] = uint64(11+i/rackSize/3%7*6) << 30
+		}
+		impossible[i/rackSize] = impossible[i/rackSize] || used+taken[i] > nodeMemory
+	}
 	report := func(dead string) {
 		f.report()
-		for i := range *weekNodes {
-			if r := f.seen.Nodes[fmt.Sprint("n", i)]; i/rackSize%3 == 0 {
-				r.Used.MemoryBytes += uint64(11+i/rackSize/3%7*6) << 30
-			}
+		for i, bytes := range taken {
+			f.seen.Nodes[fmt.Sprint("n", i)].Used.MemoryBytes += bytes
 		}
 		if r := f.seen.Nodes[dead]; r != nil {
 			r.At = time.Now().Add(-time.Hour)
 		}
 		time.Sleep(15 * time.Second)
 	}
-	var yes, withRoom, no int
+	var yes, withRoom, no, cautious int
 	report("")
 	all := standing.For(f.ctx, f.store.View()).Nodes
 	for i := range *weekNodes {
@@ -305,6 +322,8 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		}
 		left := len(slices.DeleteFunc(slices.Collect(f.store.View().ContainersOn(node.Name)), func(c cluster.Container) bool { return !c.Spec.HA }))
 		switch {
+		case left == 0 && said.Stuck > 0 && impossible[i/rackSize]:
+			cautious++ // dozens of moves: a failover searches after each round of them, and the answer once
 		case (left == 0) != (said.Stuck == 0):
 			f.Errorf("%d containers stay down with %s, and the answer was %+v", left, node.Name, said)
 		case left > 0:
@@ -323,7 +342,8 @@ func (f *fleet) loseEach(standing *outlook.Controller, failover *ha.Controller) 
 		f.on = was
 		f.update(func(tx *store.Tx) { tx.Nodes().Put(node) })
 	}
-	f.Logf("as foretold, %d nodes failed over, %d after others had made room, and %d did not", yes, withRoom, no)
+	f.Logf("as foretold, %d nodes failed over, %d after others had made room, and %d did not; in racks that use more memory than they have, %d did against the answer",
+		yes, withRoom, no, cautious)
 	if *weekNodes >= 100 && min(yes, withRoom, no) == 0 {
 		f.Error("one kind of answer was not tried")
 	}
