@@ -127,8 +127,8 @@ func CPUUse(ctx context.Context, m cgroups.Manager) (int64, error) {
 // Throttled tells whether a spec limits I/O.
 func Throttled(s cluster.Spec) bool { return s.IOLimit > 0 || s.IOPSLimit > 0 }
 
-// SetHostLimits sets the limits that name this host's CPUs and disks. old is the spec that the cgroup has; nothing is written for a
-// limit that neither has. disks are those of the container's volumes, as MAJOR:MINOR.
+// SetHostLimits sets the limits that name this host's CPUs and disks. old is the spec that the cgroup has; a limit that neither has
+// stays unset. disks are those of the container's volumes, as MAJOR:MINOR.
 func SetHostLimits(dirs cgstat.Dirs, s, old cluster.Spec, disks func() []string) (err error) {
 	if s.CPUMask != "" || old.CPUMask != "" {
 		err = cglimit.CPUs(dirs, s.CPUMask)
@@ -136,10 +136,10 @@ func SetHostLimits(dirs cgstat.Dirs, s, old cluster.Spec, disks func() []string)
 	if s.IOPrio != nil || old.IOPrio != nil {
 		err = errors.Join(err, cglimit.Priority(dirs, s.IOPrio))
 	}
-	if Throttled(s) || Throttled(old) || s.Layout == cluster.LayoutImage { // v1 counts I/O only on a device that has had a rule
-		if all := disks(); len(all) > 0 {
-			err = errors.Join(err, cglimit.Throttle(dirs, all, s.IOLimit, s.IOPSLimit))
-		}
+	if Throttled(s) || Throttled(old) {
+		err = errors.Join(err, cglimit.Throttle(dirs, disks(), s.IOLimit, s.IOPSLimit))
+	} else if _, v1 := dirs["blkio"]; v1 { // it counts I/O only on a device that has had a rule
+		_ = cglimit.Throttle(dirs, disks(), 0, 0) // a disk that takes none is no reason not to run
 	}
 	return err
 }
