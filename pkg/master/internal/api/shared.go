@@ -7,7 +7,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/turn"
 )
 
-// shared lets the callers of some seconds share one result, whose making takes at most a tenth of a CPU. They must not change it.
+// shared lets callers share one result for nine times as long as it took to make, up to maxAge. They must not change it.
 type shared[T any] struct {
 	turn   turn.Turn
 	result T
