@@ -21,6 +21,7 @@ func TestNesting(t *testing.T) {
 			script := "ping -c1 " + outsideIP + " >/dev/null && cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/pids.max"
 			out := g.sh(t, engine+" run --rm --pull never --cap-add NET_RAW --memory 64m --pids-limit 77 busybox sh -c '"+script+"'")
 			equal(t, "limits", out, "67108864\n77")
+			g.sh(t, "systemd-run --wait --pipe "+engine+" run --rm --pull never busybox true") // under a unit's limits, which root cannot raise
 		})
 	}
 }

@@ -38,7 +38,7 @@ var standard = Limits{
 	unix.RLIMIT_CORE:       {Name: "core", Hard: unlimited},
 	unix.RLIMIT_RSS:        {Name: "rss", Soft: unlimited, Hard: unlimited},
 	unix.RLIMIT_NPROC:      {Name: "nproc", Soft: unlimited, Hard: unlimited, byMemory: true, summed: true},
-	unix.RLIMIT_NOFILE:     {Name: "nofile", Soft: 1024, Hard: 524288},
+	unix.RLIMIT_NOFILE:     {Name: "nofile", Soft: 1024, Hard: 1048576}, // fs.nr_open; podman asks for that much, and a guest cannot raise it
 	unix.RLIMIT_MEMLOCK:    {Name: "memlock", Soft: 8 << 20, Hard: 8 << 20, summed: true},
 	unix.RLIMIT_AS:         {Name: "as", Soft: unlimited, Hard: unlimited},
 	unix.RLIMIT_LOCKS:      {Name: "locks", Soft: unlimited, Hard: unlimited},
