@@ -10,7 +10,7 @@ import (
 const multicastInit = `conf=/etc/vzcluster/setup.conf
 printf -- '--%s\n' address=192.0.2.21 master=192.0.2.21 gateway=10.213.0.1 vni=77 >$conf
 systemctl enable --now vzcluster-network
-vzcluster-setup init --bridge vzbr0 --gateway 10.213.0.1
+vzcluster-setup init --bridge vzbr0 --gateway 10.213.0.1 --ram-guarantee 40%
 sed -i s/--bridge=vzbr0/--vni=77/ $conf`
 
 // TestConversion extends an installation with the multicast network, and converts it as docs/upgrading.md says.
@@ -37,6 +37,9 @@ func TestConversion(t *testing.T) {
 		g.do(t, "create", "--ostemplate=busybox", "--on=n1", "--ipadd", g.ip+"/16", "--start")
 		g.move(t)
 		g.sh(t, outward)
+		if out := run(t, l.ctl, "placement", "status"); *oldDist == "" && !strings.Contains(out, "40% of --ram") {
+			t.Error(out)
+		}
 	})
 	check(t, "its NAT is back after a reload of the firewall", func(t *testing.T) {
 		n1.sh(t, "nft -f /etc/nftables.conf")

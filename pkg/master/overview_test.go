@@ -10,6 +10,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/outlook"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -27,6 +28,31 @@ func TestOverviewIsCutShort(t *testing.T) {
 		if len(o.Nodes) != 2 || o.Matching != 3 || o.Nodes[0].Name != "n3" || o.Nodes[1].Total != 30 || len(o.Nodes[1].Containers) != 24 || o.Reserved.CPUMilli != 300 {
 			w.t.Errorf("%+v", o)
 		}
+	})
+}
+
+func TestOverviewOfALargeClusterFollowsItWithinSeconds(t *testing.T) {
+	withClient(t, 1, []string{"n1"}, func(w *world, c vzpb.ClusterClient) {
+		add := func(i int) {
+			w.succeeds(w.leader().store.Update(w.ctx, func(tx *store.Tx) error {
+				tx.Containers().Put(cluster.Container{CTID: fmt.Sprint(1000 + i), Node: "n1", State: cluster.ContainerStopped, Want: cluster.WantStopped})
+				return nil
+			}))
+		}
+		shows := func(containers int) {
+			r, err := c.Overview(w.ctx, &vzpb.OverviewRequest{})
+			w.succeeds(r, err)
+			if o := decodeJSON[cluster.Overview](w.t, r.Json); len(o.Nodes) != 1 || o.Nodes[0].Total != containers {
+				w.t.Errorf("of %d containers: %+v", containers, o)
+			}
+		}
+		for i := range outlook.Small + 1 {
+			add(i)
+		}
+		shows(outlook.Small + 1)
+		add(outlook.Small + 1)
+		time.Sleep(4 * time.Second)
+		shows(outlook.Small + 2)
 	})
 }
 

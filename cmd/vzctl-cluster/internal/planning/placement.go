@@ -24,7 +24,7 @@ func PlacementCommand(a *app.Invocation) *cobra.Command {
 func placementStatusCommand(a *app.Invocation) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "for each node: could it be emptied live, and could its containers with --ha fail over?",
+		Short: "show for each node whether it could be emptied live, and whether its containers with --ha could fail over",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			st, err := client.QueryRecord[cluster.PlacementStatus](cmd.Context(), a.API(), vzpb.ClusterClient.GetPlacement, &vzpb.GetPlacementRequest{})
 			if err != nil {
