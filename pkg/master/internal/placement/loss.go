@@ -67,6 +67,7 @@ func (tx *Txn) PlanLoss(goals []Goal, l Leeway) Plan {
 	p := tx.a.planLoss(goals, l)
 	if l.Search {
 		p = tx.a.orKept(p, goals, l)
+		tx.a.keep(p, goals)
 	}
 	return p
 }

@@ -50,11 +50,13 @@ func (in Inspector) Failover(node string, goals []Goal, due []scheduler.Step, ke
 		t.move(s.Container, s.To)
 	}
 	q := question{node, true}
-	p := in.a.without(q, goals, Leeway{Search: true, Keep: keep, explain: true})
-	if node != "" {
-		in.a.remember(q, in.a.witnessOf(goals, p))
-		in.a.keepPlan(node, p.inOrder(goals))
+	l := Leeway{Search: true, Relax: in.a.settings.Relax, Keep: keep, explain: true}
+	p := in.a.without(q, goals, l)
+	if node == "" {
+		return in.a.orKept(p, goals, l)
 	}
+	in.a.remember(q, in.a.witnessOf(goals, p))
+	in.a.keepPlan(node, p.inOrder(goals))
 	return p
 }
 

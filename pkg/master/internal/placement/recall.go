@@ -8,25 +8,44 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
-// orKept returns p, or what is left of the last plan for the goals' nodes if that places more, and keeps the result. A search is
-// bounded, so after a slight change it may miss a plan that still fits: the standing answer's, or one whose first moves have ended.
+// orKept returns p, or what is left of the last plan for the goals' nodes if that places more. A search is bounded, so after a slight
+// change it may miss a plan that still fits: the standing answer's, or one whose first moves have ended.
 func (a *Allocator) orKept(p Plan, goals []Goal, l Leeway) Plan {
-	var dead []string
+	kept := a.keptSteps(nil, a.deadNodes(goals))
+	if !p.curable() || len(kept) == 0 {
+		return p
+	}
+	old := a.follow(kept, goals, l, nil)
+	if old.curable() && len(l.Relax) > 0 {
+		kept = slices.DeleteFunc(kept, func(s scheduler.Step) bool { return cmp.Or(old.Steps[s.Container].To, s.To) != s.To })
+		if bent := a.follow(kept, goals, l, l.Relax); bent.beats(old, goals) {
+			old = bent
+		}
+	}
+	if old.beats(p, goals) {
+		return old
+	}
+	return p
+}
+
+// keep makes p the last plan for the goals' nodes. While a goal is stuck, the rest of the old one stays: it may fit again.
+func (a *Allocator) keep(p Plan, goals []Goal) {
+	steps, dead := p.inOrder(goals), a.deadNodes(goals)
+	if len(p.Stuck) > 0 {
+		steps = a.keptSteps(steps, dead)
+	}
+	for _, node := range dead {
+		a.keepPlan(node, steps)
+	}
+}
+
+func (a *Allocator) deadNodes(goals []Goal) (dead []string) {
 	for _, g := range goals {
 		if c, _ := a.model.Container(g.CTID); a.hosts[c.Node].State != cluster.NodeOnline && !slices.Contains(dead, c.Node) {
 			dead = append(dead, c.Node)
 		}
 	}
-	if kept := a.keptSteps(dead); p.curable() && len(kept) > 0 {
-		if old := a.follow(kept, goals, l); old.beats(p, goals) {
-			p = old
-		}
-	}
-	steps := p.inOrder(goals)
-	for _, node := range dead {
-		a.keepPlan(node, steps)
-	}
-	return p
+	return dead
 }
 
 // inOrder lists the moves that make room, and then those of the goals.
@@ -48,11 +67,14 @@ func (s *shared) keepPlan(node string, steps []scheduler.Step) {
 	}
 }
 
-// keptSteps joins the plans of some nodes. No container has two steps.
-func (s *shared) keptSteps(nodes []string) (steps []scheduler.Step) {
+// keptSteps adds the plans of some nodes to steps. No container gets a second one.
+func (s *shared) keptSteps(steps []scheduler.Step, nodes []string) []scheduler.Step {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	moved := map[string]bool{}
+	for _, step := range steps {
+		moved[step.Container] = true
+	}
 	for _, node := range nodes {
 		for _, step := range s.plans[node] {
 			if !moved[step.Container] {
@@ -63,8 +85,8 @@ func (s *shared) keptSteps(nodes []string) (steps []scheduler.Step) {
 	return steps
 }
 
-// follow makes a plan of those steps that are still to do and can be done. It is empty unless each goal among them gets its node.
-func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway) Plan {
+// follow makes a plan of those steps that are still to do and can be done. A goal that its step no longer fits looks for any node.
+func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway, relax []cluster.RuleKind) Plan {
 	settled := a.settle(goals)
 	defer settled.undo()
 	wanted, staying, roomFor := map[string]Goal{}, a.staying(l), map[string]string{}
@@ -85,14 +107,11 @@ func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway) Plan 
 			moves, roomFor[c.ID] = append(moves, scheduler.Goal{ID: c.ID, To: s.To, How: c.Leaves}), s.RoomFor
 		}
 	}
-	found := scheduler.Relocate(a.model, moves, scheduler.Latitude{Relax: l.Relax})
+	found := scheduler.Relocate(a.model, moves, scheduler.Latitude{Relax: relax})
 	for i, s := range found.Steps {
 		if found.Steps[i].RoomFor = roomFor[s.Container]; roomFor[s.Container] != "" && len(s.Relaxed) > 0 {
 			return Plan{}
 		}
-	}
-	if slices.ContainsFunc(found.Stuck, func(s scheduler.Stuck) bool { return roomFor[s.Container] == "" }) {
-		return Plan{}
 	}
 	p := a.complete(found.Steps, goals, l)
 	p.Waits = len(p.Room)+len(settled.before) > 0

@@ -220,39 +220,3 @@ func TestFailoverMakesNoMoveOfAnOutdatedPlan(t *testing.T) {
 	}
 }
 
-// The small node with its older kernel leads the search astray.
-func TestFailoverFollowsThePlanThatItsSearchMisses(t *testing.T) {
-	for _, how := range []string{"alone", "stopped ones make room", "another node is dead"} {
-		t.Run(how, func(t *testing.T) {
-			inScene(t, 11, []int{0, 1, 2, 3, 4, 9}, func(r *scene) {
-				r.node("n9", func(n *cluster.Node) {
-					n.Cordoned, n.Info.Capacity.MemoryBytes, n.Info.Features.Kernel = true, 5<<30, "5.10"
-				})
-				for _, name := range []string{"n8", "n10"} {
-					r.node(name, func(n *cluster.Node) { n.Info.Storage = []cluster.Storage{{Name: "t", ID: "2"}} })
-				}
-				db, other := r.add("n0", 6, "s", true), r.add("n10", 2, "t", true)
-				for i := range 4 * 16 {
-					r.add(fmt.Sprint("n", 1+i/16), 3, "s", false)
-					if c := r.get(r.add(fmt.Sprint("n", 1+i/16), 1, "", false)); how == "stopped ones make room" {
-						c.Want, c.State = cluster.WantStopped, cluster.ContainerStopped
-						r.update(func(tx *store.Tx) { tx.Containers().Put(c) })
-					}
-				}
-				if said := r.answer("n0"); said.Stuck != 0 || said.MakeRoom != 6 {
-					r.Fatalf("%+v", said)
-				}
-				r.node("n9", func(n *cluster.Node) { n.Cordoned = false })
-				r.kill("n0")
-				wantOther := "n10"
-				if how == "another node is dead" {
-					wantOther = "n8"
-					r.kill("n10")
-				}
-				if moves := r.failOver(3); r.get(db).Node == "n0" || moves != 6 || r.get(other).Node != wantOther {
-					r.Errorf("after %d moves: %s; the other is on %s", moves, r.get(db).Reason, r.get(other).Node)
-				}
-			})
-		})
-	}
-}

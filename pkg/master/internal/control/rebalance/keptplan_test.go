@@ -1,0 +1,118 @@
+package rebalance
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// astray has a container on n0 that needs six moves. The answer finds them. The failover's search does not, since a small node with an
+// older kernel has come into service. The storage "t" is on n0, n7, n8 and n10.
+func astray(t *testing.T, beforeTheAnswer func(*scene), run func(r *scene, db string)) {
+	inScene(t, 11, []int{0, 1, 2, 3, 4, 9}, func(r *scene) {
+		r.node("n9", func(n *cluster.Node) {
+			n.Cordoned, n.Info.Capacity.MemoryBytes, n.Info.Features.Kernel = true, 5<<30, "5.10"
+		})
+		for _, name := range []string{"n0", "n7", "n8", "n10"} {
+			r.node(name, func(n *cluster.Node) { n.Info.Storage = append(n.Info.Storage, cluster.Storage{Name: "t", ID: "2"}) })
+		}
+		db := r.add("n0", 6, "s", true)
+		for i := range 4 * 16 {
+			r.add(fmt.Sprint("n", 1+i/16), 3, "s", false)
+			r.add(fmt.Sprint("n", 1+i/16), 1, "", false)
+		}
+		if beforeTheAnswer != nil {
+			beforeTheAnswer(r)
+		}
+		if said := r.answer("n0"); said.Stuck != 0 || said.MakeRoom != 6 {
+			r.Fatalf("fixture: %+v", said)
+		}
+		r.cordon(false, "n9")
+		run(r, db)
+	})
+}
+
+func (r *scene) cordon(on bool, nodes ...string) {
+	for _, name := range nodes {
+		r.node(name, func(n *cluster.Node) { n.Cordoned = on })
+	}
+}
+
+func (r *scene) failsOverBySixMoves(db string, passes int) {
+	r.Helper()
+	if moves := r.failOver(passes); r.get(db).Node == "n0" || moves != 6 {
+		r.Errorf("after %d moves: %s", moves, r.get(db).Reason)
+	}
+}
+
+func TestFailoverFollowsThePlanThatItsSearchMisses(t *testing.T) {
+	astray(t, nil, func(r *scene, db string) {
+		r.kill("n0")
+		r.tell()
+		if o := r.standing.For(r.ctx, r.store.View()).Containers[db]; o.NoTarget != "" {
+			r.Errorf("while its node is down, the outlook is %+v", o)
+		}
+		r.failsOverBySixMoves(db, 3)
+	})
+}
+
+func TestKeptPlanMovesStoppedContainers(t *testing.T) {
+	astray(t, func(r *scene) {
+		for c := range r.store.View().Containers().Where(func(c *cluster.Container) bool { return c.Spec.Storage == "" }) {
+			c.Want, c.State = cluster.WantStopped, cluster.ContainerStopped
+			r.update(func(tx *store.Tx) { tx.Containers().Put(c) })
+		}
+	}, func(r *scene, db string) {
+		r.kill("n0")
+		r.failsOverBySixMoves(db, 3)
+	})
+}
+
+func TestKeptPlansOfTwoDeadNodes(t *testing.T) {
+	var other string
+	astray(t, func(r *scene) { other = r.add("n10", 2, "t", true) }, func(r *scene, db string) {
+		r.kill("n0")
+		r.kill("n10")
+		if r.failsOverBySixMoves(db, 3); r.get(other).Node == "n10" {
+			r.Error(r.get(other).Reason)
+		}
+	})
+}
+
+func TestKeptPlanOutlastsAPassInWhichItFails(t *testing.T) {
+	astray(t, nil, func(r *scene, db string) {
+		r.kill("n0")
+		r.cordon(true, "n1", "n2", "n3", "n4")
+		r.pass()
+		r.cordon(false, "n1", "n2", "n3", "n4")
+		r.failsOverBySixMoves(db, 4)
+	})
+}
+
+// The plan has n8 for web, where its peer has come since. Only a cordoned n10 is a reason to break the rule.
+func TestKeptPlanGivesUpAnOutdatedTarget(t *testing.T) {
+	for _, c := range []struct {
+		relax bool
+		want  string
+	}{{false, "n10"}, {true, "n10"}, {true, "n8"}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			var web string
+			astray(t, func(r *scene) {
+				if c.relax {
+					r.relax()
+				}
+				r.cordon(true, "n7", "n10")
+				web = r.add("n0", 2, "t", true, "web")
+			}, func(r *scene, db string) {
+				r.cordon(c.want != "n10", "n10")
+				r.add("n8", 2, "t", false, "web")
+				r.kill("n0")
+				if r.failsOverBySixMoves(db, 4); r.get(web).Node != c.want {
+					r.Errorf("web is on %s", r.get(web).Node)
+				}
+			})
+		})
+	}
+}
