@@ -163,6 +163,8 @@ func TestIOLimits(t *testing.T) {
 	}
 	const write, read = "if=/dev/urandom of=/file oflag=direct conv=notrunc ", "if=/file of=/dev/null iflag=direct "
 	g.counts("iolimit", slow(write+"bs=64k count=48"))
+	g.do("set", "--volume=more,mp=/more,size=64M,layout=image")
+	slow("if=/dev/urandom of=/more/file oflag=direct bs=64k count=48")()
 	g.abort()
 	slow(read + "bs=64k count=48")()
 	g.carried()
@@ -180,6 +182,23 @@ func TestIOLimits(t *testing.T) {
 		c := g.counters()
 		return c.IOOps.Peak > 60 && c.IOBytes.Peak > 2<<20
 	})
+}
+
+// The host's disk sees what is written to an image a second time.
+func TestDiskLoadIsCountedOnce(t *testing.T) {
+	for _, layouts := range [][2]string{{"dir", "image"}, {"image", "dir"}} {
+		t.Run(fmt.Sprint(layouts), func(t *testing.T) {
+			g := newGuest(t, "--layout="+layouts[0], "--volume=more,mp=/more,size=64M,layout="+layouts[1])
+			g.sh("for d in / /more/; do dd if=/dev/zero of=${d}file bs=1M count=16 oflag=direct; done")
+			var shown struct{ Usage cluster.Usage }
+			g.eventually("the writes are counted", func() bool {
+				return c.JSON(g.Context(), &shown, "show", g.ctid) == nil && shown.Usage.WriteBytes >= 32<<20
+			})
+			if u := shown.Usage; u.WriteBytes > 40<<20 {
+				t.Errorf("32 MiB are counted as %d", u.WriteBytes>>20)
+			}
+		})
+	}
 }
 
 func TestCPUMask(t *testing.T) {

@@ -54,6 +54,14 @@ func (b *Box) SetLimits(old cluster.Container) error {
 	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, old.Spec, b.disks)
 }
 
+// update extends the limits to the disks of new volumes, which [Box.SetLimits] comes too early for.
+func (limits) update(_ context.Context, b *Box, old cluster.Container) error {
+	if old.Spec.Attachments().Equal(b.Spec.Attachments()) {
+		return nil
+	}
+	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, b.Spec, b.disks)
+}
+
 func (r limits) tearDown(ctid string) error {
 	ended := r.Ending(ctid)
 	err := r.cgroups.Destroy(ctid)

@@ -3,6 +3,7 @@ package usage
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -61,7 +62,7 @@ type Meter struct {
 	interfaces func() network.Interfaces
 	cgroup     cgstat.Dirs    // nil: it is stopped
 	Poller     *cgstat.Poller // nil: the meter is used once
-	disks      []string       // that hold its volumes, as MAJOR:MINOR
+	disks      []string       // on which the I/O of its volumes is counted, as MAJOR:MINOR
 	made       time.Time
 
 	mu   sync.Mutex
@@ -120,7 +121,7 @@ func (ms *Meters) Sample(m *Meter) (cluster.Usage, error) {
 	reading.Run = run
 	u.Counters = account.Update(ms.limits(m, u.CPUNanos), reading, time.Now())
 	u.DiskBytes, u.Network = u.Counters.DiskSpace.Held, ms.guestNetwork(m, u.CPUNanos)
-	if m.spec.Layout == cluster.LayoutImage { // the host's disk below would count it again
+	if slices.ContainsFunc(m.volumes, isImage) { // the host's disk below would count it again
 		u.ReadBytes, u.WriteBytes = reading.IO.ReadBytes, reading.IO.WriteBytes
 	}
 	m.last, m.at = u, time.Now()
@@ -144,10 +145,15 @@ func (ms *Meters) MeterOf(rec copies.Record, dirs cgstat.Dirs) *Meter {
 	m := &Meter{ctid: rec.CTID, volumes: ms.copies.Volumes(rec.Spec), spec: rec.Spec.Spec, owner: rec.Spec.IDBase, cgroup: dirs, made: time.Now()}
 	m.interfaces = func() network.Interfaces { return ms.net.ByCTID(m.ctid) }
 	if dirs != nil {
-		m.disks = storage.DisksOf(m.volumes)
+		// The disk of a directory sees the I/O of the images beside it too.
+		if m.disks = storage.DisksOf(slices.DeleteFunc(slices.Clone(m.volumes), isImage)); len(m.disks) == 0 {
+			m.disks = storage.DisksOf(m.volumes)
+		}
 	}
 	return m
 }
+
+func isImage(v storage.Volume) bool { return v.Layout == cluster.LayoutImage }
 
 // Poll makes the meter of a running container cheap to use again and again, and tells whether it could. Close its Poller.
 func (m *Meter) Poll() bool {
