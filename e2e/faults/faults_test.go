@@ -68,6 +68,9 @@ var (
 	targetDiscarded = failpoint.Journal("target", "discarded")
 )
 
+// votesAgain tells whether a restarted target has to restore before the commit. The source waits only 5 s for that, so the test holds it.
+func (p placement) votesAgain() bool { return p.at == targetStaged.After() && p.end == commit }
+
 func phase(p cluster.Phase) failpoint.Step { return failpoint.Phase("", p) }
 
 // placements are taken by all lanes side by side. How each has to end follows from the table "What happens when" in docs/migration.md.

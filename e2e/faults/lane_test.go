@@ -126,6 +126,17 @@ func (l *lane) suffer(ctx context.Context, p placement) (m cluster.Migration, er
 			return m, err
 		}
 	}
+	if p.votesAgain() {
+		dir, err := traps(l.node(source))
+		if err != nil {
+			return m, err
+		}
+		held, err := dir.Arm(sourceShipped.After(), l.ctid, 1, failpoint.Hold)
+		if err != nil {
+			return m, err
+		}
+		defer func() { _ = held.Release() }() // else the migration does not end
+	}
 	if m, err = l.migrate(ctx); err != nil {
 		return m, err
 	}
@@ -142,7 +153,16 @@ func (l *lane) suffer(ctx context.Context, p placement) (m cluster.Migration, er
 	if err != nil {
 		return m, err
 	}
-	return m, p.harm.do(ctx, l, struck, release)
+	if err := p.harm.do(ctx, l, struck, release); err != nil || !p.votesAgain() {
+		return m, err
+	}
+	return m, harness.Poll(ctx, "the target does not vote again", 30*time.Second, func() error {
+		now, err := api.Migration(ctx, l.ctid, m.ID)
+		if err == nil && now.To.Step != cluster.TargetHeld {
+			err = fmt.Errorf("it is %s: target %q: %s", now.Phase, now.To.Step, now.Reason)
+		}
+		return err
+	})
 }
 
 // migrate orders the container to the lane's other host.
