@@ -219,4 +219,3 @@ func TestFailoverMakesNoMoveOfAnOutdatedPlan(t *testing.T) {
 		})
 	}
 }
-
