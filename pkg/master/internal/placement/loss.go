@@ -33,6 +33,8 @@ type Leeway struct {
 
 	quick   bool // any fair node will do
 	explain bool // fill in Others and the causes
+
+	last []scheduler.Step // see [Allocator.recall]
 }
 
 // Plan says where containers go that lose their node.
@@ -64,11 +66,12 @@ const fewNodes = 32
 func (tx *Txn) PlanLoss(goals []Goal, l Leeway) Plan {
 	tx.Nodes().Watch()
 	tx.a.measureFree()
-	p := tx.a.planLoss(goals, l)
-	if l.Search {
-		p = tx.a.orKept(p, goals, l)
-		tx.a.keep(p, goals)
+	if !l.Search {
+		return tx.a.planLoss(goals, l)
 	}
+	l.last = tx.a.keptSteps(nil, tx.a.deadNodes(goals))
+	p := tx.a.planLoss(goals, l)
+	tx.a.keep(p, goals)
 	return p
 }
 
@@ -112,10 +115,15 @@ func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 		later.Waits = true
 		consider(later)
 	}
-	if p.curable() {
-		found := a.search(goals, p, l)
+	afterMoves := func(found Plan) {
 		found.Waits = len(found.Room)+len(settled.before) > 0
 		consider(found)
+	}
+	if p.curable() {
+		afterMoves(a.search(goals, p, l))
+	}
+	if p.curable() && len(l.last) > 0 {
+		afterMoves(a.recall(goals, l))
 	}
 	return p
 }

@@ -50,11 +50,12 @@ func (in Inspector) Failover(node string, goals []Goal, due []scheduler.Step, ke
 		t.move(s.Container, s.To)
 	}
 	q := question{node, true}
-	l := Leeway{Search: true, Relax: in.a.settings.Relax, Keep: keep, explain: true}
-	p := in.a.without(q, goals, l)
+	l := Leeway{Search: true, Keep: keep, explain: true}
 	if node == "" {
-		return in.a.orKept(p, goals, l)
+		l.last = in.a.keptSteps(nil, in.a.deadNodes(goals))
+		return in.a.without(q, goals, l)
 	}
+	p := in.a.without(q, goals, l)
 	in.a.remember(q, in.a.witnessOf(goals, p))
 	in.a.keepPlan(node, p.inOrder(goals))
 	return p

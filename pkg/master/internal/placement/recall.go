@@ -8,32 +8,36 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
-// orKept returns p, or what is left of the last plan for the goals' nodes if that places more. A search is bounded, so after a slight
-// change it may miss a plan that still fits: the standing answer's, or one whose first moves have ended.
-func (a *Allocator) orKept(p Plan, goals []Goal, l Leeway) Plan {
-	kept := a.keptSteps(nil, a.deadNodes(goals))
-	if !p.curable() || len(kept) == 0 {
-		return p
-	}
-	old := a.follow(kept, goals, l, nil)
-	if old.curable() && len(l.Relax) > 0 {
-		kept = slices.DeleteFunc(kept, func(s scheduler.Step) bool { return cmp.Or(old.Steps[s.Container].To, s.To) != s.To })
-		if bent := a.follow(kept, goals, l, l.Relax); bent.beats(old, goals) {
-			old = bent
+// recall makes a plan of what is left of the last one. A search is bounded, so after a slight change it may miss a plan that still fits:
+// the standing answer's, or one whose first moves have ended.
+func (a *Allocator) recall(goals []Goal, l Leeway) Plan {
+	steps := l.last
+	p := a.follow(steps, goals, l, nil)
+	var relax []cluster.RuleKind
+	if p.curable() && len(l.Relax) > 0 { // only for those that have found no other node
+		rest := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return cmp.Or(p.Steps[s.Container].To, s.To) != s.To })
+		if bent := a.follow(rest, goals, l, l.Relax); bent.beats(p, goals) {
+			p, steps, relax = bent, rest, l.Relax
 		}
 	}
-	if old.beats(p, goals) {
-		return old
+	served := map[string]bool{"": true} // room is made only for a goal that starts where the plan has it
+	for _, s := range steps {
+		if s.RoomFor == "" && p.Steps[s.Container].To == s.To && slices.ContainsFunc(goals, func(g Goal) bool { return g.CTID == s.Container && !g.Idle }) {
+			served[s.Container] = true
+		}
+	}
+	if useful := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return !served[s.RoomFor] }); len(useful) < len(steps) {
+		if lean := a.follow(useful, goals, l, relax); !p.beats(lean, goals) {
+			return lean
+		}
 	}
 	return p
 }
 
-// keep makes p the last plan for the goals' nodes. While a goal is stuck, the rest of the old one stays: it may fit again.
+// keep makes p the last plan for the goals' nodes. The old one's other steps stay: a move may fail, and a container may become a goal later.
 func (a *Allocator) keep(p Plan, goals []Goal) {
-	steps, dead := p.inOrder(goals), a.deadNodes(goals)
-	if len(p.Stuck) > 0 {
-		steps = a.keptSteps(steps, dead)
-	}
+	dead := a.deadNodes(goals)
+	steps := a.keptSteps(p.inOrder(goals), dead)
 	for _, node := range dead {
 		a.keepPlan(node, steps)
 	}
@@ -87,8 +91,6 @@ func (s *shared) keptSteps(steps []scheduler.Step, nodes []string) []scheduler.S
 
 // follow makes a plan of those steps that are still to do and can be done. A goal that its step no longer fits looks for any node.
 func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway, relax []cluster.RuleKind) Plan {
-	settled := a.settle(goals)
-	defer settled.undo()
 	wanted, staying, roomFor := map[string]Goal{}, a.staying(l), map[string]string{}
 	for _, g := range goals {
 		wanted[g.CTID] = g
@@ -113,7 +115,5 @@ func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway, relax
 			return Plan{}
 		}
 	}
-	p := a.complete(found.Steps, goals, l)
-	p.Waits = len(p.Room)+len(settled.before) > 0
-	return p
+	return a.complete(found.Steps, goals, l)
 }

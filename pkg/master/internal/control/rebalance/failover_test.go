@@ -120,6 +120,23 @@ func (r *scene) failOver(passes int) (moves int) {
 	return moves
 }
 
+func (r *scene) failMoves() {
+	for m := range r.store.View().Migrations().Where(func(m *cluster.Migration) bool { return !m.Closed }) {
+		r.update(func(tx *store.Tx) {
+			c, _ := tx.Containers().Get(m.CTID)
+			c.Migration, m.Phase, m.Closed, m.Changed = "", cluster.PhaseFailed, true, time.Now()
+			tx.Containers().Put(c)
+			tx.Migrations().Put(m)
+		})
+	}
+}
+
+func (r *scene) edit(ctid string, change func(*cluster.Container)) {
+	c := r.get(ctid)
+	change(&c)
+	r.update(func(tx *store.Tx) { tx.Containers().Put(c) })
+}
+
 func (r *scene) get(ctid string) cluster.Container {
 	c, _ := r.store.View().Containers().Get(ctid)
 	return c
@@ -178,14 +195,7 @@ func TestFailoverKeepsARuleByAnotherMove(t *testing.T) {
 		}
 		r.kill("n0")
 		r.pass()
-		for m := range r.store.View().Migrations().Where(func(m *cluster.Migration) bool { return !m.Closed }) {
-			r.update(func(tx *store.Tx) {
-				c, _ := tx.Containers().Get(m.CTID)
-				c.Migration, m.Phase, m.Closed, m.Changed = "", cluster.PhaseFailed, true, time.Now()
-				tx.Containers().Put(c)
-				tx.Migrations().Put(m)
-			})
-		}
+		r.failMoves()
 		moves := r.failOver(5)
 		if c := r.get(db); c.Node == "n0" || len(c.Failover.Relaxed) > 0 {
 			r.Errorf("on %s after %d moves, relaxed %v; the other peer could have gone to n3", c.Node, moves, c.Failover.Relaxed)

@@ -3,6 +3,7 @@ package rebalance
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -26,7 +27,7 @@ func astray(t *testing.T, beforeTheAnswer func(*scene), run func(r *scene, db st
 		if beforeTheAnswer != nil {
 			beforeTheAnswer(r)
 		}
-		if said := r.answer("n0"); said.Stuck != 0 || said.MakeRoom != 6 {
+		if said := r.answer("n0"); said.Stuck != 0 || said.MakeRoom < 6 {
 			r.Fatalf("fixture: %+v", said)
 		}
 		r.cordon(false, "n9")
@@ -112,6 +113,59 @@ func TestKeptPlanGivesUpAnOutdatedTarget(t *testing.T) {
 				if r.failsOverBySixMoves(db, 4); r.get(web).Node != c.want {
 					r.Errorf("web is on %s", r.get(web).Node)
 				}
+			})
+		})
+	}
+}
+
+func TestKeptPlanOutlastsMovesThatFail(t *testing.T) {
+	astray(t, nil, func(r *scene, db string) {
+		r.kill("n0")
+		r.pass()
+		r.pass() // it takes the open moves for done
+		r.failMoves()
+		r.pass()
+		time.Sleep(11 * time.Minute) // so long a container is spared whose move has failed
+		r.failsOverBySixMoves(db, 4)
+	})
+}
+
+func TestKeptPlanWaitsForALateContainer(t *testing.T) {
+	astray(t, func(r *scene) { r.add("n0", 2, "t", true) }, func(r *scene, db string) {
+		r.kill("n0")
+		r.edit(db, func(c *cluster.Container) { c.Want = cluster.WantStopped })
+		r.failOver(1)
+		r.edit(db, func(c *cluster.Container) { c.Want = cluster.WantRunning })
+		r.failsOverBySixMoves(db, 4)
+	})
+}
+
+// The plan also makes room for web on n7.
+func TestKeptPlanMakesNoNeedlessRoom(t *testing.T) {
+	for _, how := range []string{"stopped", "no node", "free node"} {
+		t.Run(how, func(t *testing.T) {
+			var web string
+			astray(t, func(r *scene) {
+				r.cordon(true, "n8", "n10")
+				web = r.add("n0", 8, "t", true)
+				r.edit(web, func(c *cluster.Container) { c.Spec.HAPriority = 100 })
+				for range 16 {
+					r.add("n7", 4, "", false)
+				}
+			}, func(r *scene, db string) {
+				r.kill("n0")
+				switch how {
+				case "stopped":
+					r.edit(web, func(c *cluster.Container) { c.Want = cluster.WantStopped })
+				case "no node":
+					r.cordon(true, "n7")
+				default:
+					r.cordon(false, "n8")
+					if r.pass(); r.get(web).Node != "n8" {
+						r.Errorf("the important one waits: %s", r.get(web).Reason)
+					}
+				}
+				r.failsOverBySixMoves(db, 4)
 			})
 		})
 	}
