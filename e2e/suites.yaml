@@ -761,7 +761,7 @@ suites:
   - name: vm-memory
     groups: [vm]
     minutes: 7
-    load: emulates
+    load: alone # its guests grow by the clock, and a move has to be quicker
     packages: [./e2e/vm]
     tests: [TestOvercommit]
     args: [-vm]
