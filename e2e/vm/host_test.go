@@ -82,7 +82,8 @@ func (h *host) powerOn(t *testing.T, kernel string) {
 	}
 	// qemu64 lacks AES and AVX, which are slower to emulate than the code that replaces them.
 	// After CMPXCHG16B, QEMU 7.2 can have garbage in the flags register, and an interrupt at that moment panics the kernel: hence no cx16.
-	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64,cx16=off"+h.cpuFeatures, "-m", h.memory, "-smp", h.cpus,
+	// With a thread for each CPU, one can hit a breakpoint that the kernel has already patched away, which is a panic too.
+	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg,thread=single", "-cpu", "qemu64,cx16=off"+h.cpuFeatures, "-m", h.memory, "-smp", h.cpus,
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-device", "virtio-rng-pci",
 		"-kernel", image+"/vmlinux", "-initrd", image+"/initrd",
 		// Without address space randomization QEMU can reuse its translations from one process to the next.
