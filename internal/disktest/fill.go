@@ -1,4 +1,4 @@
-// Package disktest fills file systems, for tests.
+// Package disktest fills file systems and cuts their power, for tests.
 package disktest
 
 import (

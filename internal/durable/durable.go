@@ -62,6 +62,28 @@ func MkdirAll(path string, mode os.FileMode) error {
 	return Retry(path, func() error { return os.MkdirAll(path, mode) })
 }
 
+// Mark makes an empty file, and the directories that it lacks. Calls for one path may overlap.
+func Mark(path string) error {
+	dir := filepath.Dir(path)
+	changed := []string{dir}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(dir); err == nil {
+			break
+		}
+		changed = append(changed, filepath.Dir(dir))
+	}
+	if err := MkdirAll(changed[0], 0o700); err != nil {
+		return err
+	}
+	err := Retry(path, func() error { return fill(path, os.O_CREATE, nil, 0o600) })
+	for _, dir := range changed {
+		if err == nil {
+			err = SyncDir(dir)
+		}
+	}
+	return err
+}
+
 // Chmod is os.Chmod that writes nothing if the mode is right.
 func Chmod(path string, mode os.FileMode) error {
 	if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() == mode {

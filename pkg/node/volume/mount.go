@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
 )
 
 // OpenMounted is [Open], but never initializes a bare mount point. marker is a local file that records that this node has used the storage before.
@@ -21,7 +23,7 @@ func OpenMounted(path, node, marker string) (*Storage, error) {
 		return nil, err
 	}
 	if _, err := os.Stat(marker); errors.Is(err, fs.ErrNotExist) {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(marker), 0o700), os.WriteFile(marker, nil, 0o600)); err != nil {
+		if err := durable.Mark(marker); err != nil {
 			return nil, fmt.Errorf("shared storage %s: %w", path, err)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/internal/disktest"
 )
 
 func TestBareMountPointIsNotInitialized(t *testing.T) {
@@ -20,6 +22,18 @@ func TestBareMountPointIsNotInitialized(t *testing.T) {
 	}
 	if _, err := OpenMounted(bare, "n1", marker); err != nil {
 		t.Errorf("after explicit initialization: %v", err)
+	}
+}
+
+func TestStorageIsMissedAfterPowerFailure(t *testing.T) {
+	data, cut := disktest.Volatile(t)
+	marker := filepath.Join(data, "lib", "seen", "nfs")
+	if _, err := OpenMounted(t.TempDir(), "n1", marker); err != nil {
+		t.Fatal(err)
+	}
+	cut()
+	if _, err := OpenMounted(t.TempDir(), "n1", marker); err == nil {
+		t.Error("the bare mount point was initialized")
 	}
 }
 

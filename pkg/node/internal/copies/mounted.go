@@ -1,15 +1,14 @@
 package copies
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
 
+	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -27,7 +26,7 @@ func (s *Store) CheckDisk() error {
 	case !mounted:
 		return fmt.Errorf("the disk of %s is not mounted on node %s; mount it or its replacement, or remove %s to do without", s.PrivateDir(), s.cfg.Node, marker)
 	case !rootless: // else this mount hides the roots
-		return cmp.Or(os.MkdirAll(filepath.Dir(marker), 0o700), os.WriteFile(marker, nil, 0o600))
+		return durable.Mark(marker)
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ func Open(cfg hostconfig.Config) (s *Store, err error) {
 	if err := s.MakeDirs(); err != nil {
 		return nil, err
 	}
+	_ = s.CheckDisk() // the disk is noted before the node reports; WatchDisks logs an error
 	s.Storage, err = storage.Open(s.PrivateDir(), cfg)
 	return s, err
 }
