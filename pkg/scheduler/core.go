@@ -140,7 +140,7 @@ func (c *core) put(i, n int32, sign int32) {
 	load, inv, amount := &c.load[n], c.inv(n), &c.amount[i]
 	for d := range c.nd {
 		x := load[d]
-		y := x + s*amount[d]*inv[d]
+		y := x + s*summable(amount[d]*inv[d])
 		load[d] = y
 		if in {
 			c.s1[d] += y - x
@@ -151,6 +151,10 @@ func (c *core) put(i, n int32, sign int32) {
 		c.enrol(g, n, sign)
 	}
 }
+
+// summable rounds a share of a node to a multiple of 2^-48. Sums of those are exact below 32, so a node's load does not depend on what
+// came and went, and equal nodes stay equal.
+func summable(share float64) float64 { return float64(float64(share)+16) - 16 }
 
 // enrol counts a member of g at node n. Containers that are to leave their node don't hold the rest of an affinity group there.
 func (c *core) enrol(g, n, sign int32) {

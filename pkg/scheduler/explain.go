@@ -59,9 +59,14 @@ const top = 5
 // Explain looks at every node, and tells what it would do with r and why. Nothing is changed.
 func (m *Model) Explain(r Request) Explanation {
 	q := m.query(r)
-	ex := m.explain(&q)
-	if n := m.choose(&q); n >= 0 {
-		ex.Chosen = m.nodes[n].Name
+	chosen := m.choose(&q)
+	// The scores come from new sums: the last digits of the running ones depend on what came and went.
+	fresh := *m
+	fresh.resum()
+	fresh.price(&q)
+	ex := fresh.explain(&q)
+	if chosen >= 0 {
+		ex.Chosen = m.nodes[chosen].Name
 	}
 	return ex
 }

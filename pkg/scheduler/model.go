@@ -184,7 +184,7 @@ func (m *Model) SetNode(n Node) {
 	for d, dim := range m.prof.Dims {
 		m.load[i][d] = 0
 		if full := dim.full(&n); full > 0 {
-			inv[d], m.load[i][d] = 1/full, dim.base(&n)/full
+			inv[d], m.load[i][d] = 1/full, summable(dim.base(&n)/full)
 		}
 	}
 	m.size[i] = m.sizeOf(inv)

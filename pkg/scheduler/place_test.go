@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -187,6 +188,30 @@ func TestFillUp(t *testing.T) {
 		want := int(200*mib/need.MemoryBytes + 100*mib/need.MemoryBytes)
 		if len(cts) != want {
 			t.Fatalf("%d containers of %d bytes, want %d", len(cts), need.MemoryBytes, want)
+		}
+	})
+}
+
+// Rounding from containers that came and went must not decide between equal nodes, nor show in a score.
+func TestPastContainersLeaveNoTrace(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		need := rapid.Custom(func(t *rapid.T) cluster.Resources {
+			amount := rapid.Uint64Range(1, 999)
+			return res(amount.Draw(t, "cpu"), amount.Draw(t, "mem"), amount.Draw(t, "disk"))
+		})
+		names := []string{"n1", "n2", "n3", "n4"}
+		var s Snapshot
+		for i, name := range names {
+			s.Nodes = append(s.Nodes, online(name, res(6000, 7000, 9000), res(100, 300*uint64(1+i/3), 700)))
+		}
+		m, r := NewModel(s), Request{Need: need.Draw(t, "request")}
+		before := m.Explain(r)
+		for range 20 {
+			m.SetContainer(Container{ID: "1", Node: rapid.SampledFrom(names).Draw(t, "node"), Need: need.Draw(t, "need")})
+			m.RemoveContainer("1")
+		}
+		if after := m.Explain(r); after.Chosen != "n1" || !slices.Equal(after.Top, before.Top) {
+			t.Fatalf("%s of %v; before: %s of %v", after.Chosen, after.Top, before.Chosen, before.Top)
 		}
 	})
 }
