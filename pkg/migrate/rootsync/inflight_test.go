@@ -15,10 +15,19 @@ import (
 // A direct write moves the time stamp when it is submitted, and nothing tells of its end.
 func TestLookWaitsForAWriteInFlight(t *testing.T) {
 	program := buildWriter(t)
-	for fs, wait := range map[string]string{"ext4": "inode_dio_wait", "xfs": "inode_dio_wait", "btrfs": "btrfs_sync_file"} {
-		t.Run(fs, func(t *testing.T) {
+	// The submission must not wait for the frozen disk. On ext4 it would while somebody's sync commits the journal. Newer kernels make
+	// a direct write to a btrfs file with checksums a synchronous one.
+	for name, fs := range map[string]struct{ kind, options, wait string }{
+		"ext4":            {"ext4 -O ^has_journal", "", "inode_dio_wait"},
+		"xfs":             {"xfs", "", "inode_dio_wait"},
+		"btrfs":           {"btrfs", ",nodatasum", "btrfs_sync_file"},
+		"btrfs-nodatacow": {"btrfs", ",nodatacow", "btrfs_sync_file"},
+	} {
+		t.Run(name, func(t *testing.T) {
 			disk := mounted(t, t.TempDir(), "ext4")
-			c := newScene(t, program, mounted(t, disk, fs), "mkdir")
+			mnt := mounted(t, disk, fs.kind)
+			shell(t, mnt, "mount -o remount"+fs.options+" "+mnt)
+			c := newScene(t, program, mnt, "mkdir")
 			c.play(t, "direct")
 			w, err := fswatch.Start(c.src, func() ([]int, error) { return c.pids, nil })
 			check(t, err)
@@ -28,19 +37,23 @@ func TestLookWaitsForAWriteInFlight(t *testing.T) {
 			shell(t, c.src, "sync -f .; touch dir/file; fsfreeze -f "+disk)
 			thaw := sync.OnceFunc(func() { shell(t, "/", "fsfreeze -u "+disk) })
 			defer thaw()
-			defer time.AfterFunc(time.Minute, thaw).Stop()
+			stuck := time.AfterFunc(time.Minute, thaw)
+			defer stuck.Stop()
 			c.play(t, "submit")
 			looked := make(chan error, 1)
 			go func() {
 				_, err := w.Changed(t.Context())
 				looked <- err
 			}()
-			for !waitsIn(wait) {
+			for !waitsIn(fs.wait) {
 				select {
 				case err := <-looked:
 					t.Fatalf("the look has ended before the write: %v", err)
 				case <-time.After(time.Millisecond):
 				}
+			}
+			if !stuck.Stop() {
+				t.Error("the write was not in flight: the disk had to be thawed")
 			}
 			thaw()
 			check(t, <-looked)
