@@ -32,6 +32,7 @@ var elsewhere = map[string]string{
 	"file-times":       "see the case directory_times",
 	"socket-creators":  "see the probes of the census",
 	"flight-locks":     "see the probes of the census",
+	"whole-pipes":      "see the tests of pipes in e2e/bounds",
 	"tcp-lock":         "it closes a race between two ends of a connection",
 	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }
