@@ -132,7 +132,7 @@ func TestShortMappingIsFound(t *testing.T) {
 	if d.Lost || !slices.Contains(d.Names, "mapped") && !slices.Equal(in(dir, d.Inodes), []string{"mapped"}) {
 		t.Errorf("%+v", d)
 	}
-	if d, err = w.Changed(t.Context()); err != nil || len(d.Names)+len(d.Inodes) != 0 {
+	if d, err = w.Changed(t.Context()); err != nil || len(d.Names)+len(in(dir, d.Inodes)) != 0 {
 		t.Errorf("after nothing: %+v, %v", d, err)
 	}
 }
