@@ -1,6 +1,8 @@
 package disktest
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,15 +28,27 @@ func Volatile(t *testing.T) (dir string, cut func()) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir, func() {
 		t.Helper()
-		root, err := os.Open(dir)
-		if err == nil {
-			const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
-			err = unix.IoctlSetPointerInt(int(root.Fd()), shutdown, noLogFlush)
-			_ = root.Close() // only read
-		}
-		if err != nil {
+		if err := shutDown(dir); err != nil {
 			t.Fatal(err)
 		}
 		mount(`umount -R "$1"`)
 	}
+}
+
+// shutDown stops the file system that is mounted on dir. It refuses a bare directory, which is on a file system of the machine.
+func shutDown(dir string) error {
+	root, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	var own, above unix.Stat_t
+	if err := errors.Join(unix.Fstat(int(root.Fd()), &own), unix.Stat(filepath.Dir(dir), &above)); err != nil {
+		return err
+	}
+	if own.Dev == above.Dev {
+		return fmt.Errorf("nothing is mounted on %s", dir)
+	}
+	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
+	return unix.IoctlSetPointerInt(int(root.Fd()), shutdown, noLogFlush)
 }
