@@ -177,7 +177,7 @@ bench-failover: ## verify, and a failover with and without ten open pages, at 10
 	bin/vzbenchfailover
 
 bench-quality: ## rebalancing plans beside hbal's on the same clusters, judged by a referee
-	$(NEED) bin/vzbenchsched
+	$(NEED) $(PRODUCT) bin/vzbenchsched
 	bin/vzbenchsched quality
 
 clean: ## remove what was built (not the caches of make deps)
