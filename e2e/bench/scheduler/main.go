@@ -17,6 +17,7 @@ func main() {
 	flag.StringVar(&q.cli, "cli", "bin/vzctl-cluster", "the `PROGRAM` whose 'simulate' makes the plans")
 	flag.StringVar(&q.cases, "cases", "", "`DIR` with clusters in htools text format (default: ../shared/hbal/open if it is there, else what the project keeps)")
 	flag.DurationVar(&q.limit, "time-limit", 0, "quality: time for each plan (default: what the planner takes)")
+	flag.Uint64Var(&q.seed, "seed", 0, "quality: the planner's random seed `N`")
 	flag.DurationVar(&s.patience, "peer-time", 30*time.Second, "scheduler: how long hbal and hail may take for each measurement")
 	flag.StringVar(&s.master, "master", "bin/vzmaster", "scheduler: the `PROGRAM` of the masters for the end-to-end figure")
 	flag.StringVar(&s.dir, "dir", "", "scheduler: `DIR` on the disk for the masters' data (default: that for temporary files)")

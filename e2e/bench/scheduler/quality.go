@@ -22,6 +22,7 @@ type quality struct {
 	cli   string // vzctl-cluster
 	cases string // directory with NAME.data, NAME.util and hbal's NAME.moves
 	limit time.Duration
+	seed  uint64
 }
 
 // tally is one row of the result.
@@ -106,6 +107,7 @@ func (q quality) one(ctx context.Context, data string) (t tally, err error) {
 // plan asks the program that users have.
 func (q quality) plan(ctx context.Context, data, util string, args ...string) ([]referee.Move, error) {
 	args = append([]string{"simulate", "-j", "-f", data, "--format", "ganeti", "--profile", "hbal", "rebalance"}, args...)
+	args = append(args, "--seed", strconv.FormatUint(q.seed, 10))
 	if util != "" {
 		args = append(args, "--util", util)
 	}
