@@ -61,6 +61,10 @@ const (
 	// How many steps a container needs for the whole course, and after how many the speed is known.
 	stepsEach = 3000
 	probe     = 64 << 10
+	// In a small cluster it is much a matter of chance where one course ends. So with steps for several, of so many for each container, the
+	// search heats up again each time that it has cooled to this share.
+	repeatEach  = 2 * stepsEach
+	repeatShare = 0.01
 )
 
 // What is tried, in per cent of the steps; the rest lets one more container leave home.
@@ -86,9 +90,11 @@ func (s *search) anneal(steps int) []int32 {
 	// Steps that make the score worse by about a container's part of it are taken at the begin, and none that anybody would notice at
 	// the end. With too little time to cool down from there the search begins cooler, and stays near what it was given.
 	hot := max(spread, 1e-6) * hotShare / float64(len(a.nodes))
-	share, begin := 0.0, 0.0
+	share, begin, courses, cold := 0.0, 0.0, 1, coldShare
 	if s.o.Elapsed != nil {
 		begin = s.o.Elapsed()
+	} else if n := steps / (repeatEach * len(s.all)); n > 1 {
+		courses, cold = n, repeatShare
 	}
 	for step := 0; share < 1; step++ {
 		if step&0x3ff == 0 {
@@ -102,7 +108,7 @@ func (s *search) anneal(steps int) []int32 {
 				all := probe / share / float64(stepsEach*len(s.all))
 				hot *= min(1, all*all)
 			}
-			a.temp = hot * math.Pow(coldShare, share)
+			a.temp = hot * math.Pow(cold, math.Mod(share*float64(courses), 1))
 		}
 		if step&0xfffff == 0xfffff {
 			s.resum()
