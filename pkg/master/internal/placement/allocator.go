@@ -194,7 +194,7 @@ func (a *Allocator) sync(st *store.State) {
 	for _, name := range lost {
 		a.model.RemoveNode(name)
 		delete(a.hosts, name)
-		a.keepPlan(name, nil)
+		a.keepAnswer(name, nil)
 	}
 	for _, n := range nodes {
 		a.setHost(a.node(n))

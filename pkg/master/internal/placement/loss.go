@@ -34,7 +34,7 @@ type Leeway struct {
 	quick   bool // any fair node will do
 	explain bool // fill in Others and the causes
 
-	last []scheduler.Step // see [Allocator.recall]
+	earlier [][]scheduler.Step // see [Allocator.recall]
 }
 
 // Plan says where containers go that lose their node.
@@ -69,9 +69,11 @@ func (tx *Txn) PlanLoss(goals []Goal, l Leeway) Plan {
 	if !l.Search {
 		return tx.a.planLoss(goals, l)
 	}
-	l.last = tx.a.keptSteps(nil, tx.a.deadNodes(goals))
+	l.earlier = tx.a.earlierPlans(tx.a.deadNodes(goals))
 	p := tx.a.planLoss(goals, l)
-	tx.a.keep(p, goals)
+	if steps := p.inOrder(goals); p.tight > 0 && len(steps) > 0 {
+		tx.a.keepRecent(steps)
+	}
 	return p
 }
 
@@ -122,8 +124,8 @@ func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 	if p.curable() {
 		afterMoves(a.search(goals, p, l))
 	}
-	if p.curable() && len(l.last) > 0 {
-		afterMoves(a.recall(goals, l))
+	if p.curable() && len(l.earlier) > 0 {
+		afterMoves(a.recall(goals, p, l))
 	}
 	return p
 }

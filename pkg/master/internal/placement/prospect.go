@@ -52,12 +52,12 @@ func (in Inspector) Failover(node string, goals []Goal, due []scheduler.Step, ke
 	q := question{node, true}
 	l := Leeway{Search: true, Keep: keep, explain: true}
 	if node == "" {
-		l.last = in.a.keptSteps(nil, in.a.deadNodes(goals))
+		l.earlier = in.a.earlierPlans(in.a.deadNodes(goals))
 		return in.a.without(q, goals, l)
 	}
 	p := in.a.without(q, goals, l)
 	in.a.remember(q, in.a.witnessOf(goals, p))
-	in.a.keepPlan(node, p.inOrder(goals))
+	in.a.keepAnswer(node, p.inOrder(goals))
 	return p
 }
 

@@ -8,39 +8,59 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
-// recall makes a plan of what is left of the last one. A search is bounded, so after a slight change it may miss a plan that still fits:
-// the standing answer's, or one whose first moves have ended.
-func (a *Allocator) recall(goals []Goal, l Leeway) Plan {
-	steps := l.last
-	p := a.follow(steps, goals, l, nil)
-	var relax []cluster.RuleKind
-	if p.curable() && len(l.Relax) > 0 { // only for those that have found no other node
-		rest := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return cmp.Or(p.Steps[s.Container].To, s.To) != s.To })
-		if bent := a.follow(rest, goals, l, l.Relax); bent.beats(p, goals) {
-			p, steps, relax = bent, rest, l.Relax
+// recentPlans is how many plans of failovers are kept beside those of the standing answer.
+const recentPlans = 4
+
+// recall makes a better plan than p, if it can, of what is left of an earlier one. A search is bounded, so after a slight change it may
+// miss a plan that still fits: the standing answer's, or one whose first moves have ended.
+func (a *Allocator) recall(goals []Goal, p Plan, l Leeway) Plan {
+	var best recalled
+	for i, steps := range l.earlier {
+		r := recalled{a.follow(steps, goals, l, nil), steps, nil}
+		if r.curable() && len(l.Relax) > 0 { // only for those that have found no other node
+			rest := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return cmp.Or(r.Steps[s.Container].To, s.To) != s.To })
+			if bent := (recalled{a.follow(rest, goals, l, l.Relax), rest, l.Relax}); bent.beats(r.Plan, goals) {
+				r = bent
+			}
+		}
+		if i == 0 || r.preferredTo(best, goals) {
+			best = r
 		}
 	}
-	served := map[string]bool{"": true} // room is made only for a goal that starts where the plan has it
-	for _, s := range steps {
-		if s.RoomFor == "" && p.Steps[s.Container].To == s.To && slices.ContainsFunc(goals, func(g Goal) bool { return g.CTID == s.Container && !g.Idle }) {
-			served[s.Container] = true
+	if !best.beats(p, goals) {
+		return p
+	}
+	tried := map[string]bool{}
+	for _, room := range best.Room { // room is made only for a goal that needs it
+		if tried[room.RoomFor] {
+			continue
+		}
+		tried[room.RoomFor] = true
+		rest := slices.DeleteFunc(slices.Clone(best.steps), func(s scheduler.Step) bool { return s.RoomFor == room.RoomFor })
+		if lean := (recalled{a.follow(rest, goals, l, best.relax), rest, best.relax}); lean.preferredTo(best, goals) {
+			best = lean
 		}
 	}
-	if useful := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return !served[s.RoomFor] }); len(useful) < len(steps) {
-		if lean := a.follow(useful, goals, l, relax); !p.beats(lean, goals) {
-			return lean
-		}
-	}
-	return p
+	return best.Plan
 }
 
-// keep makes p the last plan for the goals' nodes. The old one's other steps stay: a move may fail, and a container may become a goal later.
-func (a *Allocator) keep(p Plan, goals []Goal) {
-	dead := a.deadNodes(goals)
-	steps := a.keptSteps(p.inOrder(goals), dead)
-	for _, node := range dead {
-		a.keepPlan(node, steps)
+// recalled is a plan, and what it was made of.
+type recalled struct {
+	Plan
+	steps []scheduler.Step
+	relax []cluster.RuleKind
+}
+
+// preferredTo compares what is placed, then how many break a rule, then how many others move.
+func (r recalled) preferredTo(o recalled, goals []Goal) bool {
+	return r.beats(o.Plan, goals) || !o.beats(r.Plan, goals) && cmp.Or(r.relaxed()-o.relaxed(), len(r.Room)-len(o.Room)) < 0
+}
+
+func (p Plan) relaxed() (count int) {
+	for _, s := range p.Steps {
+		count += min(1, len(s.Relaxed))
 	}
+	return count
 }
 
 func (a *Allocator) deadNodes(goals []Goal) (dead []string) {
@@ -63,7 +83,8 @@ func (p Plan) inOrder(goals []Goal) []scheduler.Step {
 	return steps
 }
 
-func (s *shared) keepPlan(node string, steps []scheduler.Step) {
+// keepAnswer keeps the standing answer's plan for a node's death.
+func (s *shared) keepAnswer(node string, steps []scheduler.Step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.plans[node] = steps; len(steps) == 0 {
@@ -71,25 +92,52 @@ func (s *shared) keepPlan(node string, steps []scheduler.Step) {
 	}
 }
 
-// keptSteps adds the plans of some nodes to steps. No container gets a second one.
-func (s *shared) keptSteps(steps []scheduler.Step, nodes []string) []scheduler.Step {
+// keepRecent keeps a failover's plan, unless it is a part of one that is kept: a move may fail, and is then needed again.
+func (s *shared) keepRecent(steps []scheduler.Step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	moved := map[string]bool{}
-	for _, step := range steps {
-		moved[step.Container] = true
-	}
-	for _, node := range nodes {
-		for _, step := range s.plans[node] {
-			if !moved[step.Container] {
-				steps, moved[step.Container] = append(steps, step), true
-			}
+	for _, kept := range s.recent {
+		way := map[string][2]string{}
+		for _, step := range kept {
+			way[step.Container] = [2]string{step.From, step.To}
+		}
+		if !slices.ContainsFunc(steps, func(step scheduler.Step) bool { return way[step.Container] != [2]string{step.From, step.To} }) {
+			return
 		}
 	}
-	return steps
+	s.recent = slices.Insert(s.recent[:min(len(s.recent), recentPlans-1)], 0, steps)
 }
 
-// follow makes a plan of those steps that are still to do and can be done. A goal that its step no longer fits looks for any node.
+// earlierPlans lists the kept plans for some dead nodes. They are alternatives: mixed, they would make room twice. Each has the standing
+// answer's steps for the nodes that it does not know of, and the last has only those.
+func (s *shared) earlierPlans(dead []string) (plans [][]scheduler.Step) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, kept := range append(slices.Clone(s.recent), nil) {
+		moved, left := map[string]bool{}, map[string]bool{}
+		for _, step := range kept {
+			moved[step.Container], left[step.From] = true, left[step.From] || step.RoomFor == ""
+		}
+		if kept != nil && !slices.ContainsFunc(dead, func(node string) bool { return left[node] }) {
+			continue
+		}
+		steps := slices.Clone(kept)
+		for _, node := range dead {
+			for _, step := range s.plans[node] {
+				if !left[node] && !moved[step.Container] {
+					steps, moved[step.Container] = append(steps, step), true
+				}
+			}
+		}
+		if len(steps) > 0 {
+			plans = append(plans, steps)
+		}
+	}
+	return plans
+}
+
+// follow makes a plan of those steps that are still to do and can be done. A goal that its step no longer fits looks for any node. Only
+// goals break the rules in relax.
 func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway, relax []cluster.RuleKind) Plan {
 	wanted, staying, roomFor := map[string]Goal{}, a.staying(l), map[string]string{}
 	for _, g := range goals {
@@ -99,7 +147,7 @@ func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway, relax
 	for _, s := range steps {
 		c, _ := a.model.Container(s.Container)
 		switch g, goal := wanted[s.Container]; {
-		case c.Node != s.From:
+		case c.Node != s.From || g.Idle:
 		case goal:
 			moves = append(moves, scheduler.Goal{ID: g.CTID, To: cmp.Or(g.To, s.To), How: g.How})
 		case s.RoomFor == "" || staying[c.ID] || a.hosts[c.Node].State != cluster.NodeOnline:
@@ -112,7 +160,7 @@ func (a *Allocator) follow(steps []scheduler.Step, goals []Goal, l Leeway, relax
 	found := scheduler.Relocate(a.model, moves, scheduler.Latitude{Relax: relax})
 	for i, s := range found.Steps {
 		if found.Steps[i].RoomFor = roomFor[s.Container]; roomFor[s.Container] != "" && len(s.Relaxed) > 0 {
-			return Plan{}
+			return a.follow(slices.DeleteFunc(slices.Clone(steps), func(o scheduler.Step) bool { return o.Container == s.Container }), goals, l, relax)
 		}
 	}
 	return a.complete(found.Steps, goals, l)

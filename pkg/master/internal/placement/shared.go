@@ -21,7 +21,8 @@ type shared struct {
 	checks    map[string]Check // by CTID
 	witnesses map[question]*witness
 	counted   map[string]map[question]amount // what they take, by node
-	plans     map[string][]scheduler.Step    // by node: the last plan of its failover
+	plans     map[string][]scheduler.Step    // by node: the standing answer's plan of its failover
+	recent    [][]scheduler.Step             // the last plans of real failovers, the newest first
 }
 
 // Check is what an agent has found in a running container.

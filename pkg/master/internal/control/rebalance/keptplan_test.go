@@ -142,13 +142,15 @@ func TestKeptPlanWaitsForALateContainer(t *testing.T) {
 
 // The plan also makes room for web on n7.
 func TestKeptPlanMakesNoNeedlessRoom(t *testing.T) {
-	for _, how := range []string{"stopped", "no node", "free node"} {
+	for _, how := range []string{"stopped", "no node", "free node", "free node, same priority"} {
 		t.Run(how, func(t *testing.T) {
 			var web string
 			astray(t, func(r *scene) {
 				r.cordon(true, "n8", "n10")
 				web = r.add("n0", 8, "t", true)
-				r.edit(web, func(c *cluster.Container) { c.Spec.HAPriority = 100 })
+				if how != "free node, same priority" {
+					r.edit(web, func(c *cluster.Container) { c.Spec.HAPriority = 100 })
+				}
 				for range 16 {
 					r.add("n7", 4, "", false)
 				}
@@ -162,11 +164,77 @@ func TestKeptPlanMakesNoNeedlessRoom(t *testing.T) {
 				default:
 					r.cordon(false, "n8")
 					if r.pass(); r.get(web).Node != "n8" {
-						r.Errorf("the important one waits: %s", r.get(web).Reason)
+						r.Errorf("web waits: %s", r.get(web).Reason)
 					}
 				}
 				r.failsOverBySixMoves(db, 4)
 			})
 		})
 	}
+}
+
+// The failover's own plan differs from the answer's. Its moves fail once.
+func TestOnlyOneKeptPlanIsCarriedOut(t *testing.T) {
+	for _, rounds := range []int{1, 3} {
+		t.Run(fmt.Sprint(rounds), func(t *testing.T) {
+			astray(t, nil, func(r *scene, db string) {
+				r.cordon(true, "n9")
+				r.kill("n0")
+				for i := range rounds {
+					r.cordon(true, fmt.Sprint("n", i+1))
+					r.pass()
+					r.failMoves()
+				}
+				time.Sleep(11 * time.Minute)
+				r.cordon(false, "n1", "n2", "n3", "n9")
+				r.pass()
+				r.failsOverBySixMoves(db, 4)
+			})
+		})
+	}
+}
+
+func TestFailedMovesDoNotPileUp(t *testing.T) {
+	astray(t, nil, func(r *scene, db string) {
+		r.cordon(true, "n9")
+		r.kill("n0")
+		for range 4 {
+			r.pass()
+			r.failMoves()
+		}
+		time.Sleep(11 * time.Minute)
+		r.cordon(false, "n9")
+		r.pass()
+		r.failsOverBySixMoves(db, 4)
+	})
+}
+
+// db must break its anti-affinity, and needs six moves. A step of a plan that has been given up would break a rule by now.
+func TestPlanThatWasGivenUpBlocksNoOther(t *testing.T) {
+	var groups []string
+	astray(t, func(r *scene) {
+		r.relax()
+		peer := map[string]bool{}
+		for c := range r.store.View().Containers().Values() {
+			switch {
+			case c.Spec.Storage == "s" && !peer[c.Node]:
+				peer[c.Node] = true
+				r.edit(c.CTID, func(c *cluster.Container) { c.Spec.Rules.AntiAffinity = []string{"db"} })
+			case c.Spec.Storage == "" && c.Node == "n1":
+				groups = append(groups, "web"+c.CTID)
+				r.edit(c.CTID, func(c *cluster.Container) { c.Spec.Rules.AntiAffinity = []string{"web" + c.CTID} })
+			}
+		}
+	}, func(r *scene, db string) {
+		r.cordon(true, "n9", "n1")
+		r.kill("n0")
+		r.pass()
+		r.failMoves()
+		for _, n := range []string{"n5", "n6", "n7", "n8", "n10"} {
+			r.add(n, 1, "", false, groups...)
+		}
+		time.Sleep(11 * time.Minute)
+		r.cordon(false, "n9")
+		r.failsOverBySixMoves(db, 4)
+	})
 }
