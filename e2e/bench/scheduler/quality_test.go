@@ -65,6 +65,7 @@ func TestPlansAreFair(t *testing.T) {
 		}
 		for name, o := range map[string]scheduler.Options{
 			"budget": {MaxMoves: hbal.Moves, MaxBytes: uint64(hbal.MiB) << 20, Effort: 300_000},
+			"repeat": {MaxMoves: hbal.Moves, MaxBytes: uint64(hbal.MiB) << 20}, // steps for several courses of cooling
 			"greedy": {Effort: -1},
 			"target": {Target: hbal.After + 1e-8, Effort: 300_000},
 		} {
