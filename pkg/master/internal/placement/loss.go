@@ -47,7 +47,8 @@ type Plan struct {
 	// Others are all nodes that would take a container when its turn has come, if the cluster is small.
 	Others map[string][]string
 
-	tight int // how many were stuck before any search
+	tight    int  // how many were stuck before any search
+	improved bool // it is better than one by one
 }
 
 // Stuck says why a container finds no node.
@@ -71,8 +72,8 @@ func (tx *Txn) PlanLoss(goals []Goal, l Leeway) Plan {
 	}
 	l.earlier = tx.a.earlierPlans(tx.a.deadNodes(goals))
 	p := tx.a.planLoss(goals, l)
-	if steps := p.inOrder(goals); p.tight > 0 && len(steps) > 0 {
-		tx.a.keepRecent(steps)
+	if p.improved {
+		tx.a.keepRecent(p.inOrder(goals))
 	}
 	return p
 }
@@ -106,7 +107,7 @@ func (a *Allocator) planLoss(goals []Goal, l Leeway) Plan {
 // improve looks for a better plan than p, in which some are stuck.
 func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 	consider := func(other Plan) {
-		if other.tight = p.tight; other.beats(p, goals) {
+		if other.tight, other.improved = p.tight, true; other.beats(p, goals) {
 			p = other
 		}
 	}
@@ -125,7 +126,7 @@ func (a *Allocator) improve(goals []Goal, p Plan, l Leeway) Plan {
 		afterMoves(a.search(goals, p, l))
 	}
 	if p.curable() && len(l.earlier) > 0 {
-		afterMoves(a.recall(goals, p, l))
+		afterMoves(a.recall(goals, l))
 	}
 	return p
 }

@@ -8,52 +8,74 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
-// recentPlans is how many plans of failovers are kept beside those of the standing answer.
-const recentPlans = 4
+const (
+	// recentPlans is how many plans of failovers are kept beside those of the standing answer.
+	recentPlans = 4
+	// maxWeighed is for how many goals of a kept plan it is tried whether their room is needed. That is done under the allocator's lock.
+	maxWeighed = 16
+)
 
-// recall makes a better plan than p, if it can, of what is left of an earlier one. A search is bounded, so after a slight change it may
-// miss a plan that still fits: the standing answer's, or one whose first moves have ended.
-func (a *Allocator) recall(goals []Goal, p Plan, l Leeway) Plan {
-	var best recalled
-	for i, steps := range l.earlier {
-		r := recalled{a.follow(steps, goals, l, nil), steps, nil}
-		if r.curable() && len(l.Relax) > 0 { // only for those that have found no other node
-			rest := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return cmp.Or(r.Steps[s.Container].To, s.To) != s.To })
-			if bent := (recalled{a.follow(rest, goals, l, l.Relax), rest, l.Relax}); bent.beats(r.Plan, goals) {
-				r = bent
-			}
-		}
-		if i == 0 || r.preferredTo(best, goals) {
-			best = r
+// recall makes the best of what is left of earlier plans. A search is bounded, so after a slight change it may miss a plan that still
+// fits: the standing answer's, or one whose first moves have ended.
+func (a *Allocator) recall(goals []Goal, l Leeway) (best Plan) {
+	for _, steps := range l.earlier {
+		if p := a.withNeededRoom(steps, goals, l); p.preferredTo(best, goals) {
+			best = p
 		}
 	}
-	if !best.beats(p, goals) {
-		return p
-	}
-	tried := map[string]bool{}
-	for _, room := range best.Room { // room is made only for a goal that needs it
-		if tried[room.RoomFor] {
-			continue
-		}
-		tried[room.RoomFor] = true
-		rest := slices.DeleteFunc(slices.Clone(best.steps), func(s scheduler.Step) bool { return s.RoomFor == room.RoomFor })
-		if lean := (recalled{a.follow(rest, goals, l, best.relax), rest, best.relax}); lean.preferredTo(best, goals) {
-			best = lean
-		}
-	}
-	return best.Plan
+	return best
 }
 
-// recalled is a plan, and what it was made of.
-type recalled struct {
-	Plan
-	steps []scheduler.Step
-	relax []cluster.RuleKind
+// withNeededRoom follows a plan, and chooses for which goals its room is made: moves that nobody needs may block those that are needed. It
+// adds one goal's after the other. If all together do better, since one's moves serve another, it takes them away one after the other.
+func (a *Allocator) withNeededRoom(steps []scheduler.Step, goals []Goal, l Leeway) Plan {
+	var owners []string
+	for _, s := range steps {
+		if c, _ := a.model.Container(s.Container); s.RoomFor != "" && c.Node == s.From && !slices.Contains(owners, s.RoomFor) {
+			owners = append(owners, s.RoomFor)
+		}
+	}
+	dropped := map[string]bool{}
+	attempt := func() Plan {
+		return a.followOrRelax(slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return dropped[s.RoomFor] }), goals, l)
+	}
+	weigh := func(p Plan) Plan {
+		for _, owner := range owners[:min(len(owners), maxWeighed)] {
+			dropped[owner] = !dropped[owner]
+			if other := attempt(); other.preferredTo(p, goals) {
+				p = other
+			} else {
+				dropped[owner] = !dropped[owner]
+			}
+		}
+		return p
+	}
+	whole := attempt()
+	for _, owner := range owners {
+		dropped[owner] = true
+	}
+	if lean := weigh(attempt()); !whole.preferredTo(lean, goals) {
+		return lean
+	}
+	clear(dropped)
+	return weigh(whole)
+}
+
+// followOrRelax is [Allocator.follow], in which only those goals break a rule that find no other node.
+func (a *Allocator) followOrRelax(steps []scheduler.Step, goals []Goal, l Leeway) Plan {
+	p := a.follow(steps, goals, l, nil)
+	if p.curable() && len(l.Relax) > 0 {
+		rest := slices.DeleteFunc(slices.Clone(steps), func(s scheduler.Step) bool { return cmp.Or(p.Steps[s.Container].To, s.To) != s.To })
+		if bent := a.follow(rest, goals, l, l.Relax); bent.beats(p, goals) {
+			return bent
+		}
+	}
+	return p
 }
 
 // preferredTo compares what is placed, then how many break a rule, then how many others move.
-func (r recalled) preferredTo(o recalled, goals []Goal) bool {
-	return r.beats(o.Plan, goals) || !o.beats(r.Plan, goals) && cmp.Or(r.relaxed()-o.relaxed(), len(r.Room)-len(o.Room)) < 0
+func (p Plan) preferredTo(o Plan, goals []Goal) bool {
+	return p.beats(o, goals) || !o.beats(p, goals) && cmp.Or(p.relaxed()-o.relaxed(), len(p.Room)-len(o.Room)) < 0
 }
 
 func (p Plan) relaxed() (count int) {
@@ -92,17 +114,18 @@ func (s *shared) keepAnswer(node string, steps []scheduler.Step) {
 	}
 }
 
-// keepRecent keeps a failover's plan, unless it is a part of one that is kept: a move may fail, and is then needed again.
+// keepRecent makes a failover's plan the newest, or the kept one that it is a part of: a move may fail, and is then needed again.
 func (s *shared) keepRecent(steps []scheduler.Step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, kept := range s.recent {
+	for i, kept := range s.recent {
 		way := map[string][2]string{}
 		for _, step := range kept {
 			way[step.Container] = [2]string{step.From, step.To}
 		}
 		if !slices.ContainsFunc(steps, func(step scheduler.Step) bool { return way[step.Container] != [2]string{step.From, step.To} }) {
-			return
+			steps, s.recent = kept, slices.Delete(s.recent, i, i+1)
+			break
 		}
 	}
 	s.recent = slices.Insert(s.recent[:min(len(s.recent), recentPlans-1)], 0, steps)

@@ -238,3 +238,108 @@ func TestPlanThatWasGivenUpBlocksNoOther(t *testing.T) {
 		r.failsOverBySixMoves(db, 4)
 	})
 }
+
+func (r *scene) want(want cluster.RunState, ctids ...string) {
+	for _, ctid := range ctids {
+		r.edit(ctid, func(c *cluster.Container) { c.Want = want })
+	}
+}
+
+// The plan also moves 8G to n5 for each of two others, which have been stopped since. n5 no longer takes all of it.
+func TestNeedlessRoomBlocksNoNeededRoom(t *testing.T) {
+	for _, left := range []uint64{9, 15} {
+		t.Run(fmt.Sprint(left, "G"), func(t *testing.T) {
+			var others []string
+			astray(t, func(r *scene) {
+				r.cordon(true, "n6", "n8", "n10")
+				others = []string{r.add("n0", 8, "t", true), r.add("n0", 8, "t", true)}
+				for range 8 {
+					r.add("n7", 8, "", false)
+				}
+			}, func(r *scene, db string) {
+				r.add("n5", 64-left, "", false)
+				r.kill("n0")
+				r.want(cluster.WantStopped, others...)
+				r.failsOverBySixMoves(db, 6)
+			})
+		})
+	}
+}
+
+// Only the failover's own plan fits. Its moves fail once, and meanwhile other containers start, one in each pass.
+func TestPlainPlansPushOutNoKeptPlan(t *testing.T) {
+	var late []string
+	astray(t, func(r *scene) {
+		for range 4 {
+			late = append(late, r.add("n0", 1, "t", true))
+		}
+		r.want(cluster.WantStopped, late...)
+	}, func(r *scene, db string) {
+		r.cordon(true, "n9", "n1")
+		r.kill("n0")
+		r.pass()
+		r.failMoves()
+		r.cordon(false, "n9")
+		for _, ctid := range late {
+			r.want(cluster.WantRunning, ctid)
+			r.failOver(1)
+		}
+		time.Sleep(11 * time.Minute)
+		r.failsOverBySixMoves(db, 4)
+	})
+}
+
+// The plan has room on n1 for three others, and none for db. It needs that of two of them.
+func TestRoomOfSeveralServesAnother(t *testing.T) {
+	var others []string
+	astray(t, func(r *scene) {
+		for c := range r.store.View().Containers().Where(func(c *cluster.Container) bool { return c.Node == "n0" }) {
+			r.want(cluster.WantStopped, c.CTID)
+		}
+		r.cordon(true, "n2", "n3", "n4")
+		others = []string{r.add("n0", 3, "s", true), r.add("n0", 3, "s", true), r.add("n0", 3, "s", true)}
+	}, func(r *scene, db string) {
+		r.cordon(false, "n2", "n3", "n4")
+		r.kill("n0")
+		r.want(cluster.WantStopped, others...)
+		r.want(cluster.WantRunning, db)
+		r.failsOverBySixMoves(db, 4)
+	})
+}
+
+// The move that makes room for web, which has lost its node, would break a rule by now. Only db may break one.
+func TestKeptPlanBreaksNoRuleToMakeRoom(t *testing.T) {
+	var web string
+	astray(t, func(r *scene) {
+		r.relax()
+		for c := range r.store.View().Containers().Where(func(c *cluster.Container) bool { return c.Spec.Storage == "s" }) {
+			r.edit(c.CTID, func(c *cluster.Container) { c.Spec.Rules.AntiAffinity = []string{"db"} })
+		}
+		r.cordon(true, "n6", "n8", "n10")
+		web = r.add("n0", 8, "t", true)
+		for range 8 {
+			r.add("n7", 8, "", false, "web")
+		}
+	}, func(r *scene, db string) {
+		r.add("n5", 1, "", false, "web")
+		r.node("n7", func(n *cluster.Node) { n.Info.Storage = nil })
+		r.kill("n0")
+		r.failsOverBySixMoves(db, 4)
+		if c := r.get(web); c.Node != "n0" {
+			r.Errorf("web is on %s", c.Node)
+		}
+	})
+}
+
+func TestPlanOfAnEarlierFailoverIsLeftAlone(t *testing.T) {
+	astray(t, nil, func(r *scene, db string) {
+		r.kill("n0")
+		r.failsOverBySixMoves(db, 3)
+		r.cordon(true, "n7", "n8")
+		other := r.add("n10", 2, "t", true)
+		r.kill("n10")
+		if moves := r.failOver(2); moves > 0 || r.get(other).Node != "n10" {
+			r.Errorf("%d moves for a container that no node takes; it is on %s", moves, r.get(other).Node)
+		}
+	})
+}
