@@ -220,23 +220,18 @@ func (f *fake) WatchMigration(r *vzpb.WatchMigrationRequest, s grpc.ServerStream
 	})
 }
 
-// play sends what is left of the script.
+// play sends the script up to where a watch ends. It takes that part at once, since the next watch may begin as soon as a record is sent.
 func play[T any](f *fake, req proto.Message, s grpc.ServerStreamingServer[T], conv func(any) *T) error {
 	f.mu.Lock()
 	f.requests = append(f.requests, proto.Clone(req))
+	mine := f.watch
+	if end := slices.IndexFunc(mine, func(step any) bool { _, fails := step.(error); return fails || step == any(rest{}) }); end >= 0 {
+		mine = mine[:end+1]
+	}
+	f.watch = f.watch[len(mine):]
 	f.mu.Unlock()
-	for {
-		f.mu.Lock()
-		var next any
-		if len(f.watch) > 0 {
-			next, f.watch = f.watch[0], f.watch[1:]
-		}
-		f.mu.Unlock()
+	for _, next := range mine {
 		switch next := next.(type) {
-		case nil:
-			f.once.Do(func() { close(f.watching) })
-			<-s.Context().Done()
-			return s.Context().Err()
 		case rest:
 			<-s.Context().Done()
 			return s.Context().Err()
@@ -248,6 +243,9 @@ func play[T any](f *fake, req proto.Message, s grpc.ServerStreamingServer[T], co
 			}
 		}
 	}
+	f.once.Do(func() { close(f.watching) })
+	<-s.Context().Done()
+	return s.Context().Err()
 }
 
 func (f *fake) Exec(s grpc.BidiStreamingServer[vzpb.ExecRequest, vzpb.ExecResponse]) error {
