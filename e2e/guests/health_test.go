@@ -3,6 +3,7 @@ package guests
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,6 +96,12 @@ func TestHealthCheck(t *testing.T) {
 		must(t, "set", g.name, "--health-check", sameInode+" || ! mkdir /once || sleep 9993")
 		g.sh(t, noteInode)
 		must(t, "migrate", g.name, "--to", "n1", "--detach")
+		poll(t, "the move", func() error { // an open exec session would make it fail
+			if got := must(t, "list", "--node", "n1", "-H", "-o", "name"); !slices.Contains(strings.Fields(got), g.name) {
+				return fmt.Errorf("%s", got)
+			}
+			return nil
+		})
 		g.node, g.destination = "n1", "n2"
 		g.until(t, "ps | grep '[s]leep 9993'")
 		harness.Check(t, c.Lab.KillNow("n1"))
