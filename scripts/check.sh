@@ -54,10 +54,10 @@ lint() {
 	tool=$(go tool -modfile=tools/go.mod -n staticcheck) && (cd "$1" && go vet "${@:2}" ./... && "$tool" "${@:2}" ./... && go mod tidy -diff)
 }
 
-# Only files for builds without failpoints are left out by the tags of the tests.
+# A package in which some file depends on the tag failpoints must also compile without it, tests included.
 vet() {
 	local without
-	mapfile -t without < <(git grep -l --untracked '^//go:build .*!failpoints' -- '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
+	mapfile -t without < <(git grep -l --untracked '^//go:build .*failpoints' -- '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
 	go vet -tags "$tags,failpoints" ./... && go vet -tags "$tags" "${without[@]}"
 }
 
