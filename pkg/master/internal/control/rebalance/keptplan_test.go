@@ -343,3 +343,51 @@ func TestPlanOfAnEarlierFailoverIsLeftAlone(t *testing.T) {
 		}
 	})
 }
+
+// The plan has n8 for one of two containers and n10 for the other. One has been stopped since, and only n8 is left.
+func TestKeptPlanGivesAStoppedContainerNoRoom(t *testing.T) {
+	for stopped := range 2 {
+		t.Run(fmt.Sprint(stopped), func(t *testing.T) {
+			var pair []string
+			astray(t, func(r *scene) {
+				r.cordon(true, "n7")
+				r.add("n8", 40, "t", false)
+				r.add("n10", 40, "t", false)
+				pair = []string{r.add("n0", 20, "t", true), r.add("n0", 20, "t", true)}
+			}, func(r *scene, db string) {
+				r.cordon(true, "n10")
+				r.want(cluster.WantStopped, pair[stopped])
+				r.kill("n0")
+				r.tell()
+				for _, ctid := range []string{db, pair[1-stopped]} {
+					if o := r.standing.For(r.ctx, r.store.View()).Containers[ctid]; o.NoTarget != "" {
+						r.Errorf("the outlook of %s is %+v", ctid, o)
+					}
+				}
+				if r.failsOverBySixMoves(db, 4); r.get(pair[1-stopped]).Node != "n8" {
+					r.Error(r.get(pair[1-stopped]).Reason)
+				}
+			})
+		})
+	}
+}
+
+// The plan has one move for each of twenty others, which have been stopped since. Only sixteen are weighed, so four may be made needlessly.
+func TestKeptPlanWithRoomForManyStillServes(t *testing.T) {
+	var others []string
+	astray(t, func(r *scene) {
+		r.cordon(true, "n8", "n10")
+		for range 20 {
+			others = append(others, r.add("n0", 2, "t", true))
+		}
+		for range 32 {
+			r.add("n7", 2, "", false)
+		}
+	}, func(r *scene, db string) {
+		r.kill("n0")
+		r.want(cluster.WantStopped, others...)
+		if moves := r.failOver(12); r.get(db).Node == "n0" || moves > 6+4 {
+			r.Errorf("after %d moves: %s", moves, r.get(db).Reason)
+		}
+	})
+}
