@@ -37,11 +37,12 @@ func tellsExit(w cluster.Warning) bool {
 }
 
 // observeExit records how init has ended, and applies the policy. c is no longer wanted running; was is the record from before.
-func observeExit(c *cluster.Container, was cluster.Container, owner cluster.Node, cp session.CopyReport, now time.Time) {
+func observeExit(c *cluster.Container, was cluster.Container, r *session.Report, now time.Time) {
+	cp, _ := r.Find(c.CTID)
 	policy, how, crashed := c.Spec.RestartPolicy(), cp.Warning.Text, cp.Warning.Diagnostic.Code == cluster.CodeCrashed
 	switch {
 	case tellsExit(cp.Warning):
-	case owner.Info.Features.Format < cluster.Format6:
+	case r.Info.Features.Format < cluster.Format6: // the node's record may still be of the agent before
 		how = "init has ended, and the agent of " + c.Node + " is too old to tell a crash from a poweroff"
 		if policy == cluster.RestartOnFailure {
 			hold(c, was.BootID, false)

@@ -238,8 +238,7 @@ func observeAll(st *store.State, c cluster.Container, owner cluster.Node, m *clu
 		return o
 	}
 	if o.exit {
-		cp, _ := r.Find(c.CTID)
-		observeExit(&o.c, c, owner, cp, now)
+		observeExit(&o.c, c, r, now)
 	}
 	o.wake = reconcile.Soonest(o.wake, followPolicy(&o.c, owner, r, now))
 	return o
