@@ -63,10 +63,10 @@ func TestDescriptorsRefused(t *testing.T) {
 	}
 	g.start("hidden_watch") // before there are other mount namespaces, in which the file would be visible
 	g.start(fixtures...)
-	found := g.check(g.name)
+	found, absent := g.check(g.name), g.absentProbes()
 	commands := g.sh(`for p in /proc/[0-9]*; do echo "$p $(tr '\0' ' ' <$p/cmdline)"; done 2>/dev/null`)
 	for name, want := range refusedDescriptors {
-		if !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
+		if !slices.Contains(absent, name) && !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
 			return b.Code == want.code && strings.Contains(b.Reason, want.reason) && b.Transient == want.transient && b.Remedy != "" &&
 				strings.Contains(commands, fmt.Sprintf("/proc/%d cases %s ", b.PID, name))
 		}) {

@@ -16,12 +16,9 @@
 	CASE(name) { probe_##name(), migration(), probe_##name(); } \
 	static void probe_##name(void)
 
-/* In a REFUSED probe: a call that fails on a kernel without the feature. No blocker is expected then, and the test's log says so. */
-#define NEEDS(call) do { if ((long)(call) == -1) { SYS(creat("absent", 0600)); return; } } while (0)
-
 #define FAILS(error, call) CHECK((long)(call) == -1 && errno == (error))
 
-/* The same in a CARRIED probe. */
+/* As NEEDS, in a CARRIED probe. */
 #define IF_PRESENT(call) do { if ((long)(call) == -1) { SYS(creat("absent", 0600)), migration(); return; } } while (0)
 
 /* An expression has the same value after the moves. */

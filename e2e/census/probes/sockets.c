@@ -459,7 +459,7 @@ CARRIED(packet_fanout)
 REFUSED(fanout_program, "socket", "fanout program") { SET(fanout(8, PACKET_FANOUT_CBPF), SOL_PACKET, PACKET_FANOUT_DATA, (struct sock_fprog){ 1, &drop_all }); }
 
 REFUSED(ring, "socket", "a ring") { SET(make(PACKET), SOL_PACKET, PACKET_TX_RING, (struct tpacket_req){ 4096, 1, 4096, 1 }); }
-REFUSED(multipath, "socket", "MPTCP") { CHECK(!system("echo 1 >/proc/sys/net/mptcp/enabled")), SYS(socket(AF_INET, SOCK_STREAM, IPPROTO_MPTCP)); }
+REFUSED(multipath, "socket", "MPTCP") { NEEDS(mptcp_socket()); }
 
 REFUSED(multicast_router, "network", "multicast routing")
 {

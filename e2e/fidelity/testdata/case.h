@@ -30,6 +30,8 @@
 #define CHECK(condition) ((condition) ? (void)0 : failed(__FILE__, __LINE__, #condition))
 /* SYS checks a call that returns -1 on failure, and yields its result. */
 #define SYS(call) ({ long result = (long)(call); if (result == -1) failed(__FILE__, __LINE__, #call); result; })
+/* In what must be refused: a call that fails on a kernel without the feature. No blocker is expected then, and the test's log says so. */
+#define NEEDS(call) do { if ((long)(call) == -1) { SYS(creat("absent", 0600)); return; } } while (0)
 /* CHILD runs statements in a child, waits for their end, and yields the pid. The child then sleeps. */
 #define CHILD(...) ({ \
 	int done[2]; \
@@ -56,6 +58,7 @@ int port_of(int fd);
 int accepted(int listener);
 int get_option(int fd, int level, int name);
 void set_option(int fd, int level, int name, int value);
+int mptcp_socket(void); /* turns MPTCP on first; -1 if the kernel keeps it from user namespaces */
 
 int events(int fd); /* waits up to 10 s for input */
 void put(int fd, const char *text);

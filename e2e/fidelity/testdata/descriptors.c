@@ -360,7 +360,7 @@ CASE(mount_flags)
 	CHECK(!statvfs("sealed/file", &fs) && fs.f_flag & ST_RDONLY && !statvfs("/sys/firmware", &fs) && fs.f_flag & ST_RDONLY);
 }
 
-#define HOLDS(name, ...) FIXTURE(name) { __VA_ARGS__; migration(); }
+#define HOLDS(name, ...) static void hold_##name(void) { __VA_ARGS__; } FIXTURE(name) { hold_##name(), migration(); }
 
 static void send_descriptor(int fd)
 {
@@ -411,7 +411,7 @@ HOLDS(tcp_address_gone, CHECK(!system("ip addr add 192.0.2.9/32 dev eth0")); int
       connected(SOCK_STREAM, "192.0.2.9", port_of(l)); accepted(l); CHECK(!system("ip addr del 192.0.2.9/32 dev eth0")))
 HOLDS(udp_route_gone, CHECK(!system("ip route add 2001:db8:7::/64 dev eth0; ip addr add 2001:db8:8::1 dev lo")); connected(SOCK_DGRAM, "2001:db8:7::7", 7);
       CHECK(!system("ip route del 2001:db8:7::/64 dev eth0")))
-HOLDS(mptcp_socket, CHECK(!system("echo 1 >/proc/sys/net/mptcp/enabled")); SYS(socket(AF_INET, SOCK_STREAM, 262)))
+HOLDS(mptcp_socket, NEEDS(mptcp_socket()))
 HOLDS(tcp6_address_gone, IPV6_ADDRESS("2001:db8:6::1"); IPV6_ADDRESS("2001:db8:6::2"); int l = bound(SOCK_STREAM, "::", 0);
       connected(SOCK_STREAM, "2001:db8:6::1", port_of(l)); accepted(l); CHECK(!system("/tools/ip addr del 2001:db8:6::1/64 dev eth0")))
 

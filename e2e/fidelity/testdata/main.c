@@ -77,6 +77,15 @@ int accepted(int listener)
 	return SYS(accept(listener, NULL, NULL));
 }
 
+int mptcp_socket(void)
+{
+	int fd = SYS(open("/proc/sys/net/mptcp/enabled", O_WRONLY)), on = write(fd, "1", 1) == 1;
+
+	CHECK(on || errno == EINVAL);
+	close(fd);
+	return on ? SYS(socket(AF_INET, SOCK_STREAM, 262)) : -1;
+}
+
 int get_option(int fd, int level, int name)
 {
 	int value = 0;
