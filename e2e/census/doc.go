@@ -31,6 +31,9 @@
 // The probes of the files with one base name share two guests: one for those that are refused, one for the others. A line "create: ARGS" in a comment
 // adds to the arguments with which these are created. A denied probe runs before the moves and after them.
 //
+// `needs 'a part of the error' COMMAND` ends a probe on a kernel without the feature, as NEEDS does in C. Add such a probe to TestUnlikeHosts in e2e/vm,
+// where the feature must be present.
+//
 // fidelity:NAME is a CASE, a FIXTURE or HOLDS that a test names, a shell case or a test of e2e/fidelity.
 //
 // `make test-census` runs the probes, with the guests of e2e/fidelity: GOTEST_ARGS='-run Census/BASE' selects a file. This package's own tests need no lab.

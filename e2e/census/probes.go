@@ -16,6 +16,24 @@ type Probe struct {
 	Code, Reason string // of the blocker; Reason is a part of it
 }
 
+// shellHelpers is what every shell probe can call.
+const shellHelpers = `PATH=/tools:$PATH; ip() { /tools/ip "$@"; }; tc() { /tools/tc "$@"; }
+fails() { want=$1; shift; if out=$("$@" 2>&1); then echo "$* works" >&2; exit 1; fi; case $out in *"$want"*) ;; *) echo "$*: $out" >&2; exit 1; esac; }
+needs() { want=$1; shift; out=$("$@" 2>&1) || case $out in *"$want"*) mkdir -p /cases/$probe; : >/cases/$probe/absent; exit;; *) echo "$*: $out" >&2; exit 1; esac; }
+`
+
+// Script returns the commands by which a guest runs a shell probe of that group.
+func (p Probe) Script(group string) string {
+	return p.call(group, strings.Fields(string(p.Verdict))[0])
+}
+
+// Show returns the commands that print what a carried shell probe has set.
+func (p Probe) Show(group string) string { return p.call(group, "show") }
+
+func (p Probe) call(group, prefix string) string {
+	return fmt.Sprintf("%sprobe=%s; . /probes/%s.sh; %s_$probe", shellHelpers, p.Name, group, prefix)
+}
+
 // Group has the probes of the files with one base name.
 type Group struct {
 	Probes []Probe

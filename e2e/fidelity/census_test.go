@@ -14,19 +14,12 @@ const probeDir = "../census/probes"
 
 var withCensus = flag.Bool("census", false, "give the guests the probes of e2e/census instead of the cases")
 
-// probe calls a function of a group's shell probes.
-func (g *guest) probe(group, function string) string {
-	g.t.Helper()
-	const fails = `fails() { want=$1; shift; if out=$("$@" 2>&1); then echo "$* works" >&2; exit 1; fi; case $out in *"$want"*) ;; *) echo "$*: $out" >&2; exit 1; esac; }; `
-	return g.sh(fails + ". /probes/" + group + ".sh; " + function)
-}
-
 // startProbes sets all that the probes set, and returns the names of those in C.
 func (g *guest) startProbes(group string, probes []census.Probe) (programs []string) {
 	g.t.Helper()
 	for _, p := range probes {
 		if p.Shell {
-			g.probe(group, strings.Fields(string(p.Verdict))[0]+"_"+p.Name)
+			g.sh(p.Script(group))
 		} else {
 			programs = append(programs, p.Name)
 		}
@@ -70,7 +63,7 @@ func (g *guest) moveProbes(group string, probes []census.Probe) {
 	before := map[string]string{}
 	for _, p := range probes {
 		if p.Shell && p.Verdict == census.Carried {
-			if before[p.Name] = g.probe(group, "show_"+p.Name); strings.TrimSpace(before[p.Name]) == "" {
+			if before[p.Name] = g.sh(p.Show(group)); strings.TrimSpace(before[p.Name]) == "" {
 				g.t.Errorf("%s shows nothing", p.Name)
 			}
 		}
@@ -78,9 +71,9 @@ func (g *guest) moveProbes(group string, probes []census.Probe) {
 	g.journey()
 	for _, p := range probes {
 		if p.Shell && p.Verdict == census.Denied {
-			g.probe(group, "denied_"+p.Name)
+			g.sh(p.Script(group))
 		} else if p.Shell {
-			was, is := strings.Split(before[p.Name], "\n"), strings.Split(g.probe(group, "show_"+p.Name), "\n")
+			was, is := strings.Split(before[p.Name], "\n"), strings.Split(g.sh(p.Show(group)), "\n")
 			if !slices.Equal(was, is) {
 				only := func(a, b []string) []string {
 					return slices.DeleteFunc(slices.Clone(a), func(line string) bool { return slices.Contains(b, line) })

@@ -19,7 +19,7 @@ func TestUnlikeHosts(t *testing.T) {
 		g, probes = l.createSystemd(debian12), l.createProbes()
 	}, debian12+"-systemd")
 	l.boot(debian12, debian13)
-	passes(t, "multicast routing, IPVS, kernel TLS and legacy ebtables are refused", probes.rareRefusals)
+	passes(t, "multicast routing, IPVS, kernel TLS, MPTCP and legacy ebtables are refused", probes.rareRefusals)
 
 	g.do(t, "start")
 	g.systemRunning(t)
@@ -38,6 +38,7 @@ func TestUnlikeHosts(t *testing.T) {
 	n1.waitAgent(t, starts)
 	check(t, "an audited move passes to more memory and fewer processors", audited)
 	check(t, "the guest works", g.systemdWorks)
+	passes(t, "prefix translation and MPTCP's settings are carried or refused", probes.rareShellProbes)
 }
 
 // createProbes seeds a container with the probes of the census.
@@ -50,7 +51,7 @@ func (l *lab) createProbes() *guest {
 
 // rareRefusals runs the probes whose features Debian's kernels have as modules, and a build machine's may lack.
 func (g *guest) rareRefusals(t *testing.T) {
-	names := []string{"multicast_router", "virtual_server", "upper_layer", "legacy_ebtables"}
+	names := []string{"multicast_router", "virtual_server", "upper_layer", "multipath", "legacy_ebtables"}
 	groups, err := census.ReadProbes(filepath.Join(repo, "e2e/census/probes"))
 	must(t, err)
 	h, _ := g.hosts(t)
@@ -66,5 +67,29 @@ func (g *guest) rareRefusals(t *testing.T) {
 		if slices.Contains(names, p.Name) && (err == nil || !strings.Contains(err.Error(), p.Reason)) {
 			t.Errorf("%s: no blocker with %q: %v", p.Name, p.Reason, err)
 		}
+	}
+}
+
+// rareShellProbes runs the shell probes that call needs. Linux 6.1 keeps MPTCP's endpoints from guests.
+func (g *guest) rareShellProbes(t *testing.T) {
+	groups, err := census.ReadProbes(filepath.Join(repo, "e2e/census/probes"))
+	must(t, err)
+	set := func(group, name string) census.Probe {
+		all := groups[group].Probes
+		p := all[slices.IndexFunc(all, func(p census.Probe) bool { return p.Name == name })]
+		g.sh(t, p.Script(group))
+		g.sh(t, "test ! -e /cases/"+name+"/absent")
+		return p
+	}
+	g.do(t, "start")
+	defer g.do(t, "stop", "--fast")
+	prefixes, enabled := set("firewall", "prefix_translation"), set("sysctls", "mptcp_enabled")
+	show := func() string { return g.sh(t, prefixes.Show("firewall")) + g.sh(t, enabled.Show("sysctls")) }
+	before := show()
+	g.move(t)
+	equal(t, "rules and setting", show(), before)
+	endpoint := set("routing", "mptcp_endpoint")
+	if _, err := try(g.lab.ctl, "check", g.ctid); err == nil || !strings.Contains(err.Error(), endpoint.Reason) {
+		t.Errorf("no blocker with %q: %v", endpoint.Reason, err)
 	}
 }

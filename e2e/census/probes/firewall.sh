@@ -66,8 +66,6 @@ carried_xtables() {
 		-j TRACE
 	RULES
 	each both6 -t mangle -A own <<-'RULES'
-		-j DNPT --src-pfx 2001:db8:1::/48 --dst-pfx 2001:db8:2::/48
-		-j SNPT --src-pfx 2001:db8:1::/48 --dst-pfx 2001:db8:2::/48
 		-j HL --hl-set 9
 		-m dst --dst-len 8 -m eui64 -m frag --fragfirst -m hbh --hbh-len 8 -m hl --hl-eq 9 -m ipv6header --header hop -m rt --rt-type 0 -m srh --srh-tag 1
 		-p 58 -m icmp6 --icmpv6-type 128
@@ -81,6 +79,14 @@ show_xtables() {
 	done
 	arptables-nft -L own
 }
+
+carried_prefix_translation() {
+	both6 -t mangle -N prefixes
+	for target in DNPT SNPT; do
+		needs 'missing kernel module' both6 -t mangle -A prefixes -j $target --src-pfx 2001:db8:1::/48 --dst-pfx 2001:db8:2::/48
+	done
+}
+show_prefix_translation() { both6 -t mangle -S prefixes; }
 
 carried_ebtables() {
 	ebtables-nft -t nat -N own

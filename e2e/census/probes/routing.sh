@@ -93,7 +93,7 @@ refused_ipsec_default() { # network: a default policy for IPsec
 	ip xfrm policy setdefault fwd block
 }
 refused_mptcp_endpoint() { # network: objects of mptcp_pm
-	ip mptcp endpoint add 127.0.0.9 signal
+	needs 'user namespace' ip mptcp endpoint add 127.0.0.9 signal
 }
 refused_mptcp_limits() { # network: settings of mptcp_pm
 	ip mptcp limits set subflows 5

@@ -15,7 +15,7 @@ bump() {
 # Each one that this kernel has. Those of all and default come first, since they overwrite others.
 carried_network_sysctls() {
 	cd /proc/sys/net || exit
-	find . -type f -perm 644 | grep -vE '/(disable_ipv6|nf_log/.*|base_reachable_time|retrans_time|nf_hooks_lwtunnel|addr_gen_mode|stable_secret|tcp_congestion_control|tcp_fastopen_key|path_manager|scheduler|child_ns_mode|ip_local_reserved_ports|rps_default_mask|ratemask|txrehash)$' >/names
+	find . -type f -perm 644 | grep -vE '/(mptcp/enabled|disable_ipv6|nf_log/.*|base_reachable_time|retrans_time|nf_hooks_lwtunnel|addr_gen_mode|stable_secret|tcp_congestion_control|tcp_fastopen_key|path_manager|scheduler|child_ns_mode|ip_local_reserved_ports|rps_default_mask|ratemask|txrehash)$' >/names
 	for file in $(grep -E '/(all|default)/' /names) $(grep -vE '/(all|default)/' /names); do
 		bump "$file"
 	done
@@ -34,6 +34,9 @@ carried_network_sysctls() {
 	! cat /unchanged >&2 2>/dev/null
 }
 show_network_sysctls() { find /proc/sys/net -type f -perm 644 -exec grep -s . {} + || true; }
+
+carried_mptcp_enabled() { needs 'Invalid argument' sh -c 'echo 1 >/proc/sys/net/mptcp/enabled'; }
+show_mptcp_enabled() { cat /proc/sys/net/mptcp/enabled; }
 
 carried_ipc_sysctls() {
 	cd /proc/sys || exit
