@@ -25,6 +25,9 @@ func TestUnlikeHosts(t *testing.T) {
 	g.systemRunning(t)
 	const limits = "cat /proc/1/limits /proc/self/limits"
 	c, before := g.connect(t), g.sh(t, limits)
+	for range 16 { // about half have an odd timestamp clock at a dump, which on the newer kernel would select microseconds
+		g.connect(t)
+	}
 	audited := func(t *testing.T) {
 		g.move(t, "--audit")
 		c.alive(t)
@@ -80,6 +83,9 @@ func (g *guest) rareShellProbes(t *testing.T) {
 		g.sh(t, p.Script(group))
 		g.sh(t, "test ! -e /cases/"+name+"/absent")
 		return p
+	}
+	for _, h := range g.lab.hosts {
+		h.sh(t, "modprobe ip6table_mangle")
 	}
 	g.do(t, "start")
 	defer g.do(t, "stop", "--fast")

@@ -69,6 +69,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&sockets.FlightLocks{},
 		&sockets.LogGroups{},
 		&tcp.Failed{},
+		tcp.Clocks{},
 		&tcp.Unowned{},
 		&firewall.Unit{},
 		&firewall.Lists{},
