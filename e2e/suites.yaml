@@ -106,7 +106,7 @@ suites:
     minutes: 0.1
     load: computes
     packages: [./e2e/census/...]
-    guards: [e2e/census, e2e/fidelity, docs/descriptors.md]
+    guards: [e2e/census, e2e/fidelity, e2e/vm/unlike_test.go, docs/descriptors.md]
   - name: tools
     groups: [test, unit]
     minutes: 0.5
@@ -802,7 +802,7 @@ suites:
     tests: [TestUnlikeHosts]
     args: [-vm]
     needs: [vm-12, debian-12-systemd]
-    guards: [e2e/census/probes, e2e/fidelity/testdata/template.sh, pkg/node/internal/rlimit]
+    guards: [e2e/census/probes, e2e/fidelity/testdata/template.sh, pkg/node/internal/rlimit, pkg/node/internal/carry/tcp]
   - name: vm-cpus
     groups: [vm]
     minutes: 5

@@ -196,3 +196,17 @@ func TestReferenceIsCurrent(t *testing.T) {
 		t.Errorf("%s is out of date: go test ./e2e/census -update", page)
 	}
 }
+
+// A probe that this machine's kernel cuts short runs on Debian's.
+func TestProbesWithNeedsRunInVMs(t *testing.T) {
+	vm := read(t, "../vm/unlike_test.go")
+	needy := regexp.MustCompile(`(?m)^(?:carried|refused)_(\w+)\(\) \{(?: |.*\n(?:\t.*\n)*?\t+)needs `).FindAllStringSubmatch(read(t, "probes/*.sh"), -1)
+	if calls := regexp.MustCompile(`\bneeds '`).FindAllString(read(t, "probes/*.sh"), -1); len(calls) != len(needy) {
+		t.Errorf("%d probes make %d calls of needs; begin a line with it, once in each", len(needy), len(calls))
+	}
+	for _, m := range needy {
+		if !strings.Contains(vm, `"`+m[1]+`"`) {
+			t.Errorf("TestUnlikeHosts does not run the probe %s", m[1])
+		}
+	}
+}
