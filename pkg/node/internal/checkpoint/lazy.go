@@ -16,6 +16,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
 
@@ -95,10 +97,23 @@ func (t *Restorer) withMemory(dir string, store *pagestore.Store) (_ string, err
 		return t.images, t.whole.Complete(dir, store)
 	case store == nil: // it was to come beforehand, and has not
 		t.pages.Stop()
-		return dir, nil
+		return t.adaptable(dir)
 	}
 	t.writePages, err = t.pages.Plan(dir, store, "", spareMemory(t.memoryLimit(), store.Bytes()))
 	return t.pages.Images(), err
+}
+
+// adaptable returns a directory in which images may be replaced. Those of a migration stay as they came, for a restarted agent to verify.
+func (t *Restorer) adaptable(dir string) (string, error) {
+	if dir != t.ImageDir(t.id) { // unpacked for this restore alone
+		return dir, nil
+	}
+	links := filepath.Join(t.workDir(t.id, roleTarget), "links")
+	names, err := quick.Names(dir)
+	if err := errors.Join(err, sys.EmptyDir(links)); err != nil {
+		return "", err
+	}
+	return links, cmp.Or(quick.Map(names, func(name string) error { return os.Link(filepath.Join(dir, name), filepath.Join(links, name)) })...)
 }
 
 // spareMemory is by how much the container may grow when it loses memory that its processes had in common: little, and less when it is near its
