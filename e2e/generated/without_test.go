@@ -33,7 +33,6 @@ var elsewhere = map[string]string{
 	"socket-creators":  "see the probes of the census",
 	"flight-locks":     "see the probes of the census",
 	"whole-pipes":      "see the tests of pipes in e2e/bounds",
-	"tcp-clocks":       "it needs a source before Linux 6.7: see TestUnlikeHosts",
 	"tcp-lock":         "it closes a race between two ends of a connection",
 	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
@@ -68,7 +69,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := errors.Join(mounts.Adapt(dir), mappings.Adapt(dir)); err != nil {
+	if err := errors.Join(mounts.Adapt(dir), mappings.Adapt(dir), tcp.Adapt(dir)); err != nil {
 		return err
 	}
 	if err := errors.Join(t.checkMounts(dir), t.shared.emptySystemV(dir)); err != nil {

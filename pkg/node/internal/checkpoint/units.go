@@ -69,7 +69,6 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&sockets.FlightLocks{},
 		&sockets.LogGroups{},
 		&tcp.Failed{},
-		tcp.Clocks{},
 		&tcp.Unowned{},
 		&firewall.Unit{},
 		&firewall.Lists{},

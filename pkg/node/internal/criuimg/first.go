@@ -1,10 +1,12 @@
 package criuimg
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 
 	"google.golang.org/protobuf/proto"
@@ -13,9 +15,9 @@ import (
 )
 
 // EditFirst is for an image in which raw data follows one short entry. It decodes that into entry, and calls change, which tells whether it has
-// changed it. The entry is rewritten in place, so it must keep its size; the data is not read.
+// changed it. Only then is the data read, and the file replaced as by [Image.Save].
 func EditFirst[M proto.Message](path string, entry M, change func(M) bool) error {
-	f, err := quick.Open(path, os.O_RDWR)
+	f, err := quick.Open(path, os.O_RDONLY)
 	if err != nil {
 		return err
 	}
@@ -43,9 +45,14 @@ func editFirst[M proto.Message](f *os.File, entry M, change func(M) bool) error 
 	if err != nil {
 		return err
 	}
-	if len(b) != int(size) {
-		return fmt.Errorf("its first entry would have %d bytes instead of %d", len(b), size)
+	out, err := os.OpenFile(f.Name()+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
 	}
-	_, err = f.WriteAt(b, int64(at))
-	return err
+	b = append(binary.LittleEndian.AppendUint32(head[:at-4], uint32(len(b))), b...)
+	_, err = io.Copy(out, io.MultiReader(bytes.NewReader(b), io.NewSectionReader(f, int64(at)+int64(size), math.MaxInt64)))
+	if err := errors.Join(err, out.Close()); err != nil {
+		return err
+	}
+	return os.Rename(out.Name(), f.Name())
 }

@@ -23,11 +23,14 @@ func FuzzEditFirst(f *testing.F) {
 		}
 		failure := EditFirst(file, &wrapperspb.UInt32Value{}, func(v *wrapperspb.UInt32Value) bool { v.Value = value; return true })
 		after, err := os.ReadFile(file)
-		if err != nil || len(after) != len(before) || failure != nil && !bytes.Equal(after, before) {
+		if err != nil || failure != nil && !bytes.Equal(after, before) {
 			t.Fatalf("%q has become %q (%v, %v)", before, after, failure, err)
 		}
 		if failure != nil {
 			return
+		}
+		if bytes.Equal(before, whole) && !bytes.HasSuffix(after, []byte("data")) {
+			t.Errorf("%q has lost its data", after)
 		}
 		got := &wrapperspb.UInt32Value{}
 		if err := EditFirst(file, got, func(*wrapperspb.UInt32Value) bool { return false }); err != nil || got.GetValue() != value {

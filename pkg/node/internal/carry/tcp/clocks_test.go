@@ -40,8 +40,15 @@ func TestClocksKeepTheirRate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := (Clocks{}).Dumped(nil, dir); err != nil {
+	staged := filepath.Join(t.TempDir(), "staged")
+	if err := os.Link(path(0), staged); err != nil {
 		t.Fatal(err)
+	}
+	if err := Adapt(dir); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(staged); err != nil || !bytes.Equal(got, image(cases[0].options, cases[0].before)) {
+		t.Errorf("another link to an image has changed (%v)", err)
 	}
 	for i, c := range cases {
 		if got, err := os.ReadFile(path(i)); err != nil || !bytes.Equal(got, image(c.options, c.after)) {
