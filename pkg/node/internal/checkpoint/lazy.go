@@ -103,7 +103,7 @@ func (t *Restorer) withMemory(dir string, store *pagestore.Store) (_ string, err
 	return t.pages.Images(), err
 }
 
-// adaptable returns a directory in which images may be replaced. Those of a migration stay as they came, for a restarted agent to verify.
+// adaptable returns a directory in which images may be replaced, but not written to. Those of a migration stay as they came, for a restarted agent to verify.
 func (t *Restorer) adaptable(dir string) (string, error) {
 	if dir != t.ImageDir(t.id) { // unpacked for this restore alone
 		return dir, nil

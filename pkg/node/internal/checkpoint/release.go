@@ -34,7 +34,7 @@ const plugTries = 10
 // Release lets held tasks run, once commit has made the container this host's. After [ErrLost] it is cleaned up; after another error the
 // tasks are still held, unless [Restorer.Released].
 func (t *Restorer) Release(ctx context.Context, commit func() error, announced func()) error {
-	ctid, shared := t.c.CTID, t.c.Spec.SharedStorage() != ""
+	shared := t.c.Spec.SharedStorage() != ""
 	if err := lazypages.AllowReclaim(t.workDir(t.id, roleTarget)); err != nil { // from here on nothing is restored again
 		return err
 	}
@@ -92,7 +92,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	defer t.carry.Close()
 	t.Released = true
 	if err != nil && !sys.Living(t.box.Init) {
-		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes died: %w", err), t.boxes.Clean(ctid))
+		return t.lost(fmt.Errorf("its files are live, its processes died: %w", err))
 	}
 	if err != nil {
 		t.log.Error("criu failed after the release; the container runs", "err", err)
@@ -139,7 +139,12 @@ func (t *Restorer) letGo() error {
 func (t *Restorer) giveUp(why error) error {
 	t.End()
 	t.Released = true
-	return errors.Join(ErrLost, why, t.boxes.Clean(t.c.CTID))
+	return t.lost(why)
+}
+
+// lost cleans up after tasks that have ended.
+func (t *Restorer) lost(why error) error {
+	return errors.Join(ErrLost, why, t.boxes.Clean(t.c.CTID), os.RemoveAll(t.workDir(t.id, roleTarget)))
 }
 
 var errStalled = errors.New("criu hangs")

@@ -2,6 +2,7 @@ package fidelity
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,4 +41,22 @@ func TestAdaptedImagesAreRestoredAgain(t *testing.T) {
 			g.finish("large_reservation")
 		})
 	}
+}
+
+func TestReleaseThatIsGivenUpLeavesNoImages(t *testing.T) {
+	g := newGuest(t)
+	ct, err := c.Container(t.Context(), g.name)
+	harness.Check(t, err)
+	trap, moved := g.trap(g.destination, failpoint.Journal("target", "releasing").Before(), failpoint.Hold), make(chan error, 1)
+	go func() {
+		_, err := c.Must(t.Context(), "migrate", g.name, "--to", g.destination)
+		moved <- err
+	}()
+	harness.Check(t, trap.Wait(t.Context()))
+	_, err = c.Lab.Exec(t.Context(), g.destination, "ip", "link", "del", "vz"+ct.CTID)
+	harness.Check(t, errors.Join(err, trap.Release()))
+	if err := <-moved; err == nil || !strings.Contains(err.Error(), "is done, but not live") {
+		t.Fatalf("a move without its device: %v", err)
+	}
+	harness.Check(t, harness.Poll(t.Context(), "the cleanup", 20*time.Second, func() error { return c.Residue(g.destination, ct.CTID) }))
 }
