@@ -22,6 +22,10 @@ func TestVerify(t *testing.T) {
 	problem := cluster.Finding{Code: "orphan", Severity: cluster.Problem, Object: "container 200", Text: "a copy", Do: "nothing"}
 	passing := cluster.Finding{Code: "stale-copy", Severity: cluster.Problem, Object: "container 101", Text: "older", Do: "nothing", Passing: true}
 	note := cluster.Finding{Code: "one-master", Severity: cluster.Note, Object: "cluster", Text: "one", Do: "two more"}
+	another := passing
+	another.Code = "replica-failing"
+	harmless, elsewhere := another, another
+	harmless.Severity, elsewhere.Object = cluster.Note, "container 102"
 	for _, tc := range []struct {
 		name  string
 		first []cluster.Finding
@@ -35,6 +39,10 @@ func TestVerify(t *testing.T) {
 		{"a problem", []cluster.Finding{problem, note}, nil, 9, "-> nothing", "no problems"},
 		{"it has passed", []cluster.Finding{passing}, []cluster.Finding{}, 0, "no problems found", "stale-copy"},
 		{"it has not passed", []cluster.Finding{passing}, []cluster.Finding{passing}, 9, "stale-copy", "no problems"},
+		{"it has become another", []cluster.Finding{passing}, []cluster.Finding{another}, 9, "replica-failing", "stale-copy"},
+		{"another has joined it", []cluster.Finding{passing}, []cluster.Finding{passing, another}, 9, "stale-copy", "replica-failing"},
+		{"it has become a note", []cluster.Finding{passing}, []cluster.Finding{harmless}, 0, "no problems found", "stale-copy"},
+		{"another object has one", []cluster.Finding{passing}, []cluster.Finding{elsewhere}, 0, "no problems found", "replica-failing"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			f := newFake(t)

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -59,11 +60,26 @@ func verify(ctx context.Context, a *app.Invocation, again time.Duration) error {
 	return showFindings(a, findings)
 }
 
-// lasting leaves out what was there only once.
+// lasting leaves out what was there only once. A problem whose object has another one by then has not passed: that one takes its place.
 func lasting(first, later []cluster.Finding) []cluster.Finding {
-	return slices.DeleteFunc(first, func(f cluster.Finding) bool {
-		return f.Passing && !slices.ContainsFunc(later, func(l cluster.Finding) bool { return l.Code == f.Code && l.Object == f.Object })
+	type key struct{ code, object string }
+	was, is, changed := map[key]bool{}, map[key]bool{}, map[string]bool{}
+	for _, l := range later {
+		is[key{l.Code, l.Object}] = true
+	}
+	out := slices.DeleteFunc(first, func(f cluster.Finding) bool {
+		k := key{f.Code, f.Object}
+		gone := f.Passing && !is[k]
+		was[k], changed[f.Object] = true, changed[f.Object] || gone && f.Severity == cluster.Problem
+		return gone
 	})
+	for _, l := range later {
+		if changed[l.Object] && l.Severity == cluster.Problem && !was[key{l.Code, l.Object}] {
+			out = append(out, l)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b cluster.Finding) int { return strings.Compare(string(b.Severity), string(a.Severity)) }) // problems first
+	return out
 }
 
 func showFindings(a *app.Invocation, findings []cluster.Finding) error {
