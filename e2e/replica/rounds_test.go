@@ -151,6 +151,11 @@ func TestFullDisk(t *testing.T) {
 	if r, err := c.CLI(g.ctx, "verify"); err != nil || !strings.Contains(r.Stdout, "replica-disk-full") {
 		t.Errorf("verify: %+v, %v", r, err)
 	}
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // later rounds fail inside the image
+		if s := g.awaitStatus(func(cluster.ReplicaStatus) bool { return true }); s.Fault != cluster.ReplicaDiskFull {
+			t.Fatalf("the disk is still full: %+v", s)
+		}
+	}
 	g.sh("echo still >/here")
 	g.check(stop())
 	g.check(filler.Close())
