@@ -23,7 +23,7 @@ func TestVerify(t *testing.T) {
 	passing := cluster.Finding{Code: "stale-copy", Severity: cluster.Problem, Object: "container 101", Text: "older", Do: "nothing", Passing: true}
 	note := cluster.Finding{Code: "one-master", Severity: cluster.Note, Object: "cluster", Text: "one", Do: "two more"}
 	another := passing
-	another.Code = "replica-failing"
+	another.Code, another.Object = "replica-failing", "container 101 (web)"
 	harmless, elsewhere := another, another
 	harmless.Severity, elsewhere.Object = cluster.Note, "container 102"
 	for _, tc := range []struct {
@@ -42,6 +42,8 @@ func TestVerify(t *testing.T) {
 		{"it has become another", []cluster.Finding{passing}, []cluster.Finding{another}, 9, "replica-failing", "stale-copy"},
 		{"another has joined it", []cluster.Finding{passing}, []cluster.Finding{passing, another}, 9, "stale-copy", "replica-failing"},
 		{"it has become a note", []cluster.Finding{passing}, []cluster.Finding{harmless}, 0, "no problems found", "stale-copy"},
+		{"a note has become a problem", []cluster.Finding{harmless}, []cluster.Finding{another}, 9, "problem replica-failing", "no problems"},
+		{"a problem has become a note", []cluster.Finding{another}, []cluster.Finding{harmless}, 0, "note replica-failing", "problem replica-failing"},
 		{"another object has one", []cluster.Finding{passing}, []cluster.Finding{elsewhere}, 0, "no problems found", "replica-failing"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,22 +62,35 @@ func verify(ctx context.Context, a *app.Invocation, again time.Duration) error {
 // lasting leaves out what was there only once. A problem whose object has another one by then has not passed: that one takes its place.
 func lasting(first, later []cluster.Finding) []cluster.Finding {
 	type key struct{ code, object string }
-	was, is, changed := map[key]bool{}, map[key]bool{}, map[string]bool{}
+	object := func(f cluster.Finding) cluster.Ref { return f.Diagnosed().Diagnostic.Object } // with or without a container's name
+	was, is, changed := map[key]bool{}, map[key]cluster.Severity{}, map[cluster.Ref]bool{}
 	for _, l := range later {
-		is[key{l.Code, l.Object}] = true
-	}
-	out := slices.DeleteFunc(first, func(f cluster.Finding) bool {
-		k := key{f.Code, f.Object}
-		gone := f.Passing && !is[k]
-		was[k], changed[f.Object] = true, changed[f.Object] || gone && f.Severity == cluster.Problem
-		return gone
-	})
-	for _, l := range later {
-		if changed[l.Object] && l.Severity == cluster.Problem && !was[key{l.Code, l.Object}] {
-			out = append(out, l)
+		if k := (key{l.Code, l.Object}); is[k] != cluster.Problem {
+			is[k] = l.Severity
 		}
 	}
-	slices.SortStableFunc(out, func(a, b cluster.Finding) int { return strings.Compare(string(b.Severity), string(a.Severity)) }) // problems first
+	out, ordered := first[:0], true
+	for _, f := range first {
+		k := key{f.Code, f.Object}
+		now, still := is[k]
+		if f.Passing && f.Severity == cluster.Problem && now != cluster.Problem {
+			changed[object(f)] = true
+		}
+		if f.Passing && still && now != f.Severity {
+			f.Severity, ordered = now, false
+		}
+		if !f.Passing || still {
+			out, was[k] = append(out, f), true
+		}
+	}
+	for _, l := range later {
+		if l.Severity == cluster.Problem && changed[object(l)] && !was[key{l.Code, l.Object}] {
+			out, ordered = append(out, l), false
+		}
+	}
+	if !ordered {
+		slices.SortStableFunc(out, cluster.Finding.Compare)
+	}
 	return out
 }
 
