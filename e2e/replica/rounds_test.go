@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -137,13 +138,7 @@ func TestTimeoutsOutlastFreezes(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	g := create(t, small+"--layout image --replica n2 --replica-interval 1s")
 	g.replicated()
-	filler, err := disktest.NewFiller(c.Lab.DiskPath("n2", "filler"))
-	g.check(err)
-	defer filler.Close()
-	filler.Blocks = true
-	g.check(filler.Fill())
-	stop := sync.OnceValue(filler.Keep(5 * time.Millisecond))
-	defer stop()
+	free := g.fillDisk("n2")
 	g.sh(bulk)
 	if s := g.awaitStatus(func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaDiskFull }); !s.Ready {
 		t.Errorf("the last complete round is lost: %+v", s)
@@ -151,13 +146,59 @@ func TestFullDisk(t *testing.T) {
 	if r, err := c.CLI(g.ctx, "verify"); err != nil || !strings.Contains(r.Stdout, "replica-disk-full") {
 		t.Errorf("verify: %+v, %v", r, err)
 	}
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // later rounds fail inside the image
-		if s := g.awaitStatus(func(cluster.ReplicaStatus) bool { return true }); s.Fault != cluster.ReplicaDiskFull {
-			t.Fatalf("the disk is still full: %+v", s)
+	g.staysFull()
+	g.sh("echo still >/here")
+	free()
+	g.sameFiles()
+}
+
+// The image fails, and the round cannot be rolled back until there is room.
+func TestDiskFillsDuringRound(t *testing.T) {
+	g := create(t, small+"--layout image --replica n2 --replica-interval 1s")
+	const write = "for i in $(seq 30); do dd if=/dev/urandom of=/d/$i bs=64k count=4 conv=notrunc; done; "
+	const digest = "set -e; test ! -e /bulk; for i in $(seq 30); do dd if=/d/$i of=/read bs=64k iflag=direct status=none; md5sum </read; done" // not from the cache
+	g.sh("mkdir /d; " + write)
+	want := g.sh(digest)
+	g.replicated()
+	sending := g.hold("n1", failpoint.ReplicaSend.Before(), 1)
+	g.reach(sending)
+	g.sh(write + bulk + "rm /d/1")
+	syncing := g.hold("n2", failpoint.ReplicaSync.Before(), 1)
+	g.check(sending.Release())
+	g.reach(syncing)
+	free := g.fillDisk("n2")
+	g.check(syncing.Release())
+	g.awaitStatus(func(s cluster.ReplicaStatus) bool { return s.Fault != "" })
+	g.staysFull()
+	g.check(c.Lab.Poweroff("n1"))
+	defer g.boot("n1")
+	free()
+	g.awaitNode("n1", cluster.NodeOffline)
+	_, err := c.Must(g.ctx, "failover", "ct", "--host-is-off")
+	g.check(err)
+	if got := g.sh(digest); got != want {
+		t.Errorf("the last complete round had %s, the copy has %s", want, got)
+	}
+}
+
+// fillDisk keeps a node's disk full until free is called.
+func (g guest) fillDisk(node string) (free func()) {
+	filler, err := disktest.NewFiller(c.Lab.DiskPath(node, "filler"))
+	g.check(err)
+	filler.Blocks = true
+	g.check(filler.Fill())
+	stop := filler.Keep(5 * time.Millisecond)
+	free = sync.OnceFunc(func() { g.check(errors.Join(stop(), filler.Close())) })
+	g.Cleanup(free)
+	return free
+}
+
+// staysFull watches several rounds, of which the later ones fail inside the image.
+func (g guest) staysFull() {
+	g.Helper()
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		if s := g.awaitStatus(func(cluster.ReplicaStatus) bool { return true }); s.Fault != cluster.ReplicaDiskFull || !s.Ready {
+			g.Fatalf("with a full disk and a complete round: %+v", s)
 		}
 	}
-	g.sh("echo still >/here")
-	g.check(stop())
-	g.check(filler.Close())
-	g.sameFiles()
 }

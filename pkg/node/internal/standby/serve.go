@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -19,7 +18,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -98,10 +96,8 @@ func (r *replica) admit(preempt context.CancelFunc) error {
 
 // failed gives back the room that a round has taken, and puts its error into words for the operator.
 func (r *replica) failed(ctx context.Context, cause error) error {
-	if errors.Is(cause, unix.EIO) || errors.Is(cause, unix.EROFS) { // as which an image may report that the disk below it is full
-		if _, full := storage.CheckRoom(r.path(), 0); rootsync.NoRoom(full) {
-			cause = fmt.Errorf("%w; %w", full, cause)
-		}
+	if full := r.full(); full != nil && writesFail(cause) {
+		cause = fmt.Errorf("%w; %w", full, cause)
 	}
 	cramped := r.session.keeper.crampedTrees()
 	if len(cramped) > 0 {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -111,7 +113,13 @@ func (r *replica) rollBack(ctx context.Context) error {
 			return err
 		}
 		limits := rootsync.Limits{OwnFileSystem: v.IsImage(), Privileged: st.Container.Spec.Privileged}
-		if err := failpoint.Do(ctx, failpoint.ReplicaRollback, func() error { return rootsync.Rollback(ctx, dir, limits, r.undoLog(id)) }); err != nil {
+		undo := func() error { return rootsync.Rollback(ctx, dir, limits, r.undoLog(id)) }
+		if err = failpoint.Do(ctx, failpoint.ReplicaRollback, undo); v.IsImage() && writesFail(err) { // ext4 may act on an earlier error only now
+			if err = r.copies.Storage.Remount(ctx, v.Path); err == nil {
+				err = undo()
+			}
+		}
+		if err != nil {
 			return v.Named(err)
 		}
 		r.log.Info("an incomplete round was rolled back", "ctid", r.ctid, "volume", name)
@@ -138,15 +146,30 @@ func (r *replica) discardLogs() error {
 
 // mend is rollBack for a replica whose owner is there to complete it, should that fail.
 func (r *replica) mend(ctx context.Context) error {
+	full := r.full()
 	err := r.rollBack(ctx)
 	if err == nil || ctx.Err() != nil || rootsync.NoRoom(err) {
 		return err
+	}
+	if full = cmp.Or(full, r.full()); full != nil { // an image fails in many ways then, which says nothing of its log
+		return fmt.Errorf("%w; %w", full, err)
 	}
 	r.log.Error("a replica is damaged; all its files are compared again", "ctid", r.ctid, "err", err)
 	if err := errors.Join(os.RemoveAll(r.hashDir(r.ctid)), r.write(state{Container: r.state.Container, Trees: r.state.Trees})); err != nil {
 		return fmt.Errorf("give up a damaged replica: %w", err)
 	}
 	return r.discardLogs()
+}
+
+// writesFail tells the errors of a file system whose device has failed. For an image, that may be a full disk.
+func writesFail(err error) bool { return errors.Is(err, unix.EIO) || errors.Is(err, unix.EROFS) }
+
+// full returns an error if the node's disk is.
+func (r *replica) full() error {
+	if _, err := storage.CheckRoom(r.path(), 0); rootsync.NoRoom(err) {
+		return err
+	}
+	return nil
 }
 
 func (r *replica) checkImages(trees map[string]string) (err error) {
