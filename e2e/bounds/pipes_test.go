@@ -48,7 +48,7 @@ func TestPipesInFlightCount(t *testing.T) {
 			harness.Check(t, multiply.Make(ctx, c, "guest", "flying_pipes", n))
 			r, err := c.CLI(ctx, "suspend", "guest")
 			harness.Check(t, err)
-			if refused := r.Code != 0 && strings.Contains(r.Stderr, "fs.pipe-user-pages-soft"); refused != (n > most) {
+			if refused := r.Code != 0; refused != (n > most) || refused && !strings.Contains(r.Stderr, "fs.pipe-user-pages-soft") {
 				t.Fatalf("suspend: %+v", r)
 			}
 			if n < most {

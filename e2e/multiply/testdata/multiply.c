@@ -287,10 +287,14 @@ static void socket_filters(int i) {
 // Pipes of 1 MiB, which are empty. Each process has another user's allowance.
 static int large[2];
 
-static void large_pipes(int i) {
-	ONCE(setuid(1000 + i / 32));
+static void large_pipe(void) {
 	TRY(pipe(large));
 	TRY(fcntl(large[1], F_SETPIPE_SZ, 1 << 20));
+}
+
+static void large_pipes(int i) {
+	ONCE(setuid(1000 + i / 32));
+	large_pipe();
 }
 
 // Counts KiB in such pipes. The pages are the same in all.
@@ -314,7 +318,8 @@ static void pass(int over, int fd) {
 static int pair[2];
 
 static void flying_pipes(int i) {
-	large_pipes(i);
+	ONCE(setreuid(1000 + i / 32, 0)); // they count for the real user, and belong to root: another's would be refused in flight
+	large_pipe();
 	ONCE(socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
 	pass(pair[0], large[0]);
 	close(large[1]);
