@@ -1,7 +1,6 @@
 package fidelity
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,26 +21,10 @@ func migrateWithLate(t *testing.T, then string, fixtures ...string) (*guest, har
 			mkdir -p /cases/$c; cd /cases/$c; : >../$c.out; setsid cases $c >>../$c.out 2>&1 &
 			until test -s ../$c.out; do usleep 20000; done
 		done; : >/gate/ready; ` + then + `' </dev/null >/dev/null 2>&1 &`)
-	trap := g.trap(g.node, failpoint.Journal("source", "freezing").Before(), failpoint.Hold)
-	defer trap.Release()
-	ended := make(chan harness.Result, 1)
-	go func() {
-		r, err := c.CLI(t.Context(), "migrate", g.name, "--to", g.destination)
-		if err != nil {
-			r = harness.Result{Code: -1, Stderr: err.Error()}
-		}
-		ended <- r
-	}()
-	harness.Await(t, t.Context(), "the last check", func() error {
-		if !trap.Reached() {
-			return fmt.Errorf("%s is not about to be frozen", g.name)
-		}
-		return nil
+	return g, g.migrateWith(failpoint.Journal("source", "freezing").Before(), failpoint.Hold, func() {
+		harness.Check(t, os.WriteFile(filepath.Join(gate, "open"), nil, 0o644))
+		harness.Await(t, t.Context(), "the fixtures", func() error { _, err := os.Stat(filepath.Join(gate, "ready")); return err })
 	})
-	harness.Check(t, os.WriteFile(filepath.Join(gate, "open"), nil, 0o644))
-	harness.Await(t, t.Context(), "the fixtures", func() error { _, err := os.Stat(filepath.Join(gate, "ready")); return err })
-	harness.Check(t, trap.Release())
-	return g, <-ended
 }
 
 func TestLateBlockerIsRefused(t *testing.T) {

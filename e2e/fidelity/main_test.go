@@ -19,5 +19,6 @@ func TestMain(m *testing.M) {
 		name = "e2ecensus"
 		os.Setenv("PROBES", probeDir) // for template.sh
 	}
-	harness.Suite{Lab: lab.Config{Name: name, Masters: 1, Nodes: 3, Unlike: true, SharedStorage: true}, Traps: trapDir, Built: "cases"}.Main(m, &c)
+	cfg := lab.Config{Name: name, Masters: 1, Nodes: 3, Unlike: true, SharedStorage: true, Env: []string{"VZCLUSTER_DUMP_AHEAD=1"}}
+	harness.Suite{Lab: cfg, Traps: trapDir, Built: "cases"}.Main(m, &c)
 }

@@ -18,7 +18,6 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{
-		Lab: lab.Config{Name: "generated", Masters: 1, Nodes: 2, SharedStorage: true}, Traps: trapDir, Built: "generated", Templates: []string{"debian-12-systemd"},
-	}.Main(m, &c)
+	cfg := lab.Config{Name: "generated", Masters: 1, Nodes: 2, SharedStorage: true, Env: []string{"VZCLUSTER_DUMP_AHEAD=1"}}
+	harness.Suite{Lab: cfg, Traps: trapDir, Built: "generated", Templates: []string{"debian-12-systemd"}}.Main(m, &c)
 }

@@ -185,5 +185,6 @@ func hostEnv(lab, host string) []string {
 		"HOME=/root", "LANG=C.UTF-8",
 		"VZLAB_NAME=" + lab, "VZLAB_HOST=" + host,
 		"VZCLUSTER_CRIU=" + os.Getenv("VZCLUSTER_CRIU"), "VZCLUSTER_AUDIT=" + os.Getenv("VZCLUSTER_AUDIT"),
+		"VZCLUSTER_DUMP_AHEAD=" + os.Getenv("VZCLUSTER_DUMP_AHEAD"),
 	}
 }

@@ -26,20 +26,27 @@ func (l layout) add(spec *btf.Spec, names ...Field) (missing []string) {
 
 // locate takes the first word of a field that is longer.
 func locate(spec *btf.Spec, name Field) (f field, ok bool) {
+	first, bits, ok := locateBits(spec, name)
+	return field{first / 8, min(bits/8, 8)}, ok && first%8 == 0 && bits%8 == 0
+}
+
+// locateBits finds a field of any size, also a bit field.
+func locateBits(spec *btf.Spec, name Field) (first, bits uint64, ok bool) {
 	path := strings.Split(string(name), ".")
 	var outer *btf.Struct
 	if spec.TypeByName(path[0], &outer) != nil {
-		return f, false
+		return 0, 0, false
 	}
-	in := btf.Type(outer)
+	m := btf.Member{Type: outer}
 	for _, member := range path[1:] {
-		m, ok := findMember(btf.UnderlyingType(in), member)
-		if !ok || m.BitfieldSize != 0 {
-			return f, false
+		if m, ok = findMember(btf.UnderlyingType(m.Type), member); !ok {
+			return 0, 0, false
 		}
-		in, f.offset = m.Type, f.offset+uint64(m.Offset.Bytes())
+		first += uint64(m.Offset)
 	}
-	size, err := btf.Sizeof(in)
-	f.size = uint64(min(size, 8))
-	return f, err == nil
+	if m.BitfieldSize != 0 {
+		return first, uint64(m.BitfieldSize), true
+	}
+	size, err := btf.Sizeof(m.Type)
+	return first, 8 * uint64(size), err == nil
 }

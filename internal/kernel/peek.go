@@ -49,17 +49,23 @@ func (p peeker) number(a address, f field) uint64 {
 
 // replace runs a program on a word, and returns what it has made of it; 0 if it cannot run.
 func replace(p *ebpf.Program, word uint64) uint64 {
+	if words := []uint64{word}; run(p, words) {
+		return words[0]
+	}
+	return 0
+}
+
+// run lends words to a program.
+func run(p *ebpf.Program, words []uint64) bool {
 	attr := struct {
 		program         uint32
 		_               [9]uint32
 		contextSize, _  uint32
 		context, unused unsafe.Pointer
-	}{program: uint32(p.FD()), contextSize: 8, context: unsafe.Pointer(&word)}
+	}{program: uint32(p.FD()), contextSize: uint32(8 * len(words)), context: unsafe.Pointer(&words[0])}
 	_, _, errno := unix.Syscall(unix.SYS_BPF, unix.BPF_PROG_TEST_RUN, uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr))
-	if runtime.KeepAlive(&word); errno != 0 {
-		return 0
-	}
-	return word
+	runtime.KeepAlive(words)
+	return errno == 0
 }
 
 // follow reads a path of pointers.

@@ -24,6 +24,7 @@ type view struct {
 	pipe, head, tail, slots, ring, bytes field // from an inode to the length of a buffer
 	permitted                            field // see [Tasks.Components]
 	bufferSize                           uint64
+	portrait                             portrait
 
 	layout  layout           // of sockets and their queues
 	missing []string         // in it; then no socket is read
@@ -49,6 +50,7 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.permitted = k.permission()
 		v.findSockets(k.spec)
 		v.findMarks(k.spec)
+		v.portrait = findPortrait(k.spec)
 		v.layout.add(k.spec, aioFields...) // a kernel may lack asynchronous I/O
 		return k.listTasks()
 	})

@@ -32,6 +32,7 @@ var steps = map[string][]Step{
 		AgentForget,
 
 		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostAdopt, HostKill, HostRetire, HostFill,
+		"host.ahead-mend", "host.ahead-dump", // of package ahead
 		HostCapture, HostArchive, HostResume,
 		ReplicaSend, ReplicaShip, ReplicaApply, ReplicaSync, ReplicaCommit, ReplicaRollback,
 	},

@@ -103,6 +103,7 @@ func (s *Source) runningRounds(ctx context.Context, m cluster.Migration) error {
 	if err := s.memoryRounds(ctx); err != nil || !s.live() {
 		return err
 	}
+	s.dumpAhead(ctx)
 	if s.unlinked > 0 { // they may have been closed during the copy
 		_ = s.countWork(ctx)
 	}

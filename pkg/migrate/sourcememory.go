@@ -109,6 +109,18 @@ func (s *Source) memoryRounds(ctx context.Context) error {
 	return nil
 }
 
+// aheadDumper is an optional interface of a source's engine, which can dump sleeping processes while the container runs.
+type aheadDumper interface {
+	DumpAhead(ctx context.Context, a Attempt)
+}
+
+// dumpAhead comes after the rounds of memory, which stop each process once.
+func (s *Source) dumpAhead(ctx context.Context) {
+	if d, ok := optional[aheadDumper](s.cfg.Engine); ok && s.mem.source != nil && !s.post {
+		d.DumpAhead(ctx, s.attempt)
+	}
+}
+
 // memoryRound sends what has changed and waits until the target has it. When it can't be read, the dump will have to.
 func (s *Source) memoryRound(ctx context.Context) error {
 	if s.mem.source == nil {

@@ -38,7 +38,7 @@ func WatchTaskImages(dir string, f func(path string) error) (*TaskImages, error)
 		return nil, fmt.Errorf("watch images: %w", err)
 	}
 	t := &TaskImages{events: fd, wake: make(chan struct{}), ended: make(chan error, 1)}
-	if _, err = unix.InotifyAddWatch(fd, dir, unix.IN_CLOSE_WRITE|unix.IN_ONLYDIR); err == nil {
+	if _, err = unix.InotifyAddWatch(fd, dir, unix.IN_CLOSE_WRITE|unix.IN_MOVED_TO|unix.IN_ONLYDIR); err == nil {
 		t.stopped, t.stop, err = os.Pipe()
 	}
 	if err != nil {

@@ -94,6 +94,10 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 		s := c.noteAs(id, p)
 		switch {
 		case v.Shows() && c.track.TellsOwn():
+			var done bool
+			if work, done = l.asleep(work, p, id, s, v); done {
+				break
+			}
 			if err := l.hide(p, f, id, s, v); err != nil {
 				return nil, err
 			}
@@ -249,7 +253,11 @@ func (l *last) take(id memory.Space, s *space, first uint64, n int, content *cri
 	}
 	for i := range n {
 		page, p := first+uint64(i), buf[i*memory.PageSize:(i+1)*memory.PageSize]
-		if s.hashes.has(page, xxh3.HashSeed(p, l.w.c.seed)) {
+		hash := xxh3.HashSeed(p, l.w.c.seed)
+		s.mu.Lock() // those of a process that was dumped ahead are compared meanwhile
+		same := s.hashes.has(page, hash)
+		s.mu.Unlock()
+		if same {
 			continue
 		}
 		if err := l.w.add(l.ctx, id, page, p); err != nil {

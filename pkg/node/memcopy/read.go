@@ -84,7 +84,7 @@ func (w *worker) piece(ctx context.Context, p piece) error {
 	for _, run := range p.runs {
 		for page := run[0]; page < run[0]+run[1]; page++ {
 			if !got[i] && p.must {
-				return fmt.Errorf("page %#x of segment %d can't be read", page, p.id.ID)
+				return fmt.Errorf("page %#x of process or segment %d can't be read", page, p.id.ID)
 			}
 			if !got[i] { // it has gone meanwhile. If not, the dump has it
 				p.s.mu.Lock()

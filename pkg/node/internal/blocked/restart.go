@@ -18,9 +18,10 @@ import (
 
 // What a call returns inside the kernel (include/linux/errno.h).
 const (
-	interrupted   = -int64(unix.EINTR)
-	restartNoHand = -514 // restart unless a signal handler runs
-	restartBlock  = -516 // restart through restart_syscall
+	interrupted          = -int64(unix.EINTR)
+	restartUnlessRefused = -512 // restart unless a signal handler without SA_RESTART runs
+	restartNoHand        = -514 // restart unless a signal handler runs
+	restartBlock         = -516 // restart through restart_syscall
 )
 
 // userCS is the code segment of a 64-bit thread.
@@ -74,7 +75,10 @@ func (c call) edit(image string) error {
 		if c.cutShort(regs) && c.finish(regs) {
 			return true
 		}
-		if !c.startsAgain(regs) {
+		// An image that was dumped ahead is about to make the call, with the time that was left then.
+		ahead := c.repeats && regs.cs == userCS && *r.Ax == c.nr && *r.Ip == c.ip-syscallLength &&
+			[5]uint64{*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8} != [5]uint64(c.args[:])
+		if !ahead && !c.startsAgain(regs) {
 			return false
 		}
 		*r.Ax, *r.Ip = c.nr, c.ip-syscallLength

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +25,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
@@ -39,6 +41,8 @@ type dump struct {
 	workerStart uint64          // its start time
 	mounts      string          // its mount namespace
 	memory      *memcopy.Copier // nil: all memory is in the images
+	sleepers    *ahead.Sleepers
+	log         *slog.Logger
 	carry       *carry.Source
 	devices     devicePacker
 	calls       blocked.Calls
@@ -65,6 +69,12 @@ type dump struct {
 // restores lives in the container's cgroups, where it has nobody to get ahead of.
 const dumpNice = -15
 
+func hasten(w *criu.Worker, log *slog.Logger) {
+	if err := unix.Setpriority(unix.PRIO_PROCESS, w.Pid(), dumpNice); err != nil {
+		log.Debug("on a busy host the freeze takes longer", "err", err)
+	}
+}
+
 // stallLimit is how long a dumping CRIU may be idle before it is killed.
 const stallLimit = 4 * time.Second
 
@@ -80,7 +90,7 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 		return nil, errors.Join(err, sandbox.ErrNotRunning)
 	}
 	d := &dump{
-		memory: memory, box: b, cgroup: m, freezer: fr, pid: pid, start: init.StartTime,
+		memory: memory, sleepers: s.sleepers, log: s.log, box: b, cgroup: m, freezer: fr, pid: pid, start: init.StartTime,
 		images: cmp.Or(s.Images, filepath.Join(s.workDir(s.id, roleSource), "images")), ended: make(chan error, 1),
 	}
 	if err := criu.ProbeKernel(ctx, s.cfg.CRIU); err != nil {
@@ -111,9 +121,7 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 		return nil, err
 	}
 	d.workerStart, d.mounts = worker.StartTime, mountNamespace(d.worker.Pid())
-	if err := unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), dumpNice); err != nil {
-		s.log.Debug("on a busy host the freeze takes longer", "err", err)
-	}
+	hasten(d.worker, s.log)
 	if err := sys.EmptyDir(d.images); err != nil {
 		return nil, err
 	}
@@ -132,6 +140,7 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 	for _, e := range b.External() {
 		d.opts.ExtMnt = append(d.opts.ExtMnt, &rpc.ExtMountMap{Key: proto.String(e.Destination), Val: proto.String(e.Key)})
 	}
+	d.sleepers.Offer(d.opts)
 	return d, d.worker.PrepareDump(d.opts)
 }
 
@@ -197,7 +206,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 		},
 	}
 	if last != nil {
-		d.memory.Begin(copying, last, d.worker)
+		d.memory.Begin(copying, last, viewer{d.worker, d.sleepers, admitting.Done()})
 		hooks[criu.QueryExtFiles] = func(context.Context, int) error {
 			defer holds()
 			if err := seized(); err != nil {
@@ -206,6 +215,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 			if err := d.memory.Looked(ctx); err != nil {
 				return err
 			}
+			d.skipSleepers()
 			files, err := tmpfs.pack(filepath.Join(d.images, tmpfsImage), d.pid, d.memory.File)
 			if len(files) > 0 {
 				err = d.worker.HideFiles(files)
@@ -315,7 +325,9 @@ func (d *dump) showMappings(complete <-chan struct{}) {
 		case <-complete:
 			return
 		default:
-			_ = d.worker.ShowMappings(all[i])
+			if d.sleepers.Pages(all[i]) == nil {
+				_ = d.worker.ShowMappings(all[i])
+			}
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
@@ -37,15 +38,16 @@ type Dumper struct {
 	Audit     AuditMode
 	InPlace   bool // the processes come back to these very files
 
-	memory *memcopy.Copier // nil: all memory comes with the dump. The caller closes it
-	dump   *dump           // nil: none is prepared, or under way
-	holder network.Holders
-	leased network.Interfaces // with the addresses that it had when it was armed
-	calls  blocked.Calls      // that the freeze has interrupted
-	cpuUse int64              // before it was slowed down, in microseconds per period; 0: it was not
-	carry  *carry.Source      // nil: not armed
-	growth *growth            // nil: it is not frozen for a dump
-	sound  bool               // it has nothing left of a CRIU
+	memory   *memcopy.Copier // nil: all memory comes with the dump. The caller closes it
+	dump     *dump           // nil: none is prepared, or under way
+	sleepers *ahead.Sleepers // nil: none were dumped ahead
+	holder   network.Holders
+	leased   network.Interfaces // with the addresses that it had when it was armed
+	calls    blocked.Calls      // that the freeze has interrupted
+	cpuUse   int64              // before it was slowed down, in microseconds per period; 0: it was not
+	carry    *carry.Source      // nil: not armed
+	growth   *growth            // nil: it is not frozen for a dump
+	sound    bool               // it has nothing left of a CRIU
 }
 
 // Dumper does nothing yet.
@@ -57,6 +59,8 @@ func (e *Engine) Dumper(id string, c cluster.Container, log *slog.Logger) *Dumpe
 func (s *Dumper) Abandon() {
 	s.growth.stop()
 	s.endDump()
+	s.sleepers.Close()
+	s.sleepers = nil
 	s.carry.Close()
 	s.carry = nil
 	if s.holder != nil {
@@ -69,6 +73,7 @@ func (s *Dumper) Abandon() {
 // Close is Abandon, and removes what CRIU has left, also that of a former agent.
 func (s *Dumper) Close(ctx context.Context) error {
 	s.Abandon()
+	s.endAhead(ctx)
 	return s.endWork(ctx, s.id, roleSource)
 }
 
@@ -263,6 +268,7 @@ func (s *Dumper) Thaw(ctx context.Context) error {
 	fr.DropFrozen() // a former agent's
 	// Whatever still has a hold on the tasks goes first; then the way for frames is open before anybody can send.
 	errs := []error{s.endWork(ctx, s.id, roleSource)}
+	defer s.endAhead(ctx)
 	if _, st, _, err := s.boxes.Running(ctid); err == nil && st == libcontainer.Stopped {
 		// It was killed meanwhile, or died of a killed dump: an ordinary end of a container, which the agent sees by itself.
 		s.log.Warn("nothing is left to thaw")

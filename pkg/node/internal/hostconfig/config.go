@@ -127,3 +127,6 @@ func (c Config) LogDir() string { return filepath.Join(c.DataDir, "log") }
 
 // DefaultResticDir is the default of [Config.ResticDir].
 const DefaultResticDir = "/etc/vzcluster/restic"
+
+// DumpsAhead tells whether a pre-copy from this host dumps sleeping processes before the freeze.
+func DumpsAhead() bool { return os.Getenv("VZCLUSTER_DUMP_AHEAD") == "1" }

@@ -1,0 +1,128 @@
+package kernel
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/link"
+	"golang.org/x/sys/unix"
+)
+
+// Tripwires count, for chosen threads, each end of a system call and each signal that is delivered. A thread that is in a call cannot reach its
+// program without one of these. Unlike a tracer they do not show, and need no cleanup when this process dies.
+type Tripwires struct {
+	*view
+	wires    *ebpf.Map
+	counters []*ebpf.Program
+	links    []link.Link
+	reader   *ebpf.Program
+}
+
+// wire is a value of the map, whose keys are the addresses of tasks.
+type wire struct {
+	Events    uint64
+	Registers address // of its program, after the last call
+}
+
+// NewTripwires has room for so many threads. Until Close, each system call on this host takes a lookup longer.
+func NewTripwires(threads int) (_ *Tripwires, err error) {
+	v, err := loadView()
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(Prepare(), v.portrait.err); err != nil {
+		return nil, err
+	}
+	t := &Tripwires{view: v}
+	defer func() {
+		if err != nil {
+			t.Close()
+		}
+	}()
+	if t.wires, err = ebpf.NewMap(&ebpf.MapSpec{Name: "vz_wires", Type: ebpf.Hash, KeySize: 8, ValueSize: 16, MaxEntries: uint32(max(threads, 1))}); err != nil {
+		return nil, err
+	}
+	for _, point := range []string{"sys_exit", "signal_deliver"} {
+		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_wire", Type: ebpf.RawTracepoint, License: license, Instructions: t.count(point == "sys_exit")})
+		if err != nil {
+			return nil, err
+		}
+		t.counters = append(t.counters, p)
+		l, err := link.AttachRawTracepoint(link.RawTracepointOptions{Name: point, Program: p})
+		if err != nil {
+			return nil, fmt.Errorf("tracepoint %s: %w", point, err)
+		}
+		t.links = append(t.links, l)
+	}
+	t.reader, err = ebpf.NewProgram(&ebpf.ProgramSpec{
+		Name: "vz_portrait", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, License: license, Instructions: v.portrait.code(t.find),
+	})
+	return t, err
+}
+
+// find sets R0 to the wire of the task in a register, or to 0.
+func (t *Tripwires) find(task asm.Register) asm.Instructions {
+	const key = -16
+	return asm.Instructions{
+		asm.StoreMem(asm.RFP, key, task, asm.DWord), asm.LoadMapPtr(asm.R1, t.wires.FD()), asm.Mov.Reg(asm.R2, asm.RFP), asm.Add.Imm(asm.R2, key),
+		asm.FnMapLookupElem.Call(),
+	}
+}
+
+// count is the program of a tracepoint, whose first argument may be the registers.
+func (t *Tripwires) count(withRegisters bool) asm.Instructions {
+	code := slices.Concat(
+		asm.Instructions{asm.LoadMem(asm.R6, asm.R1, 0, asm.DWord), asm.FnGetCurrentTask.Call()},
+		t.find(asm.R0),
+		asm.Instructions{asm.JEq.Imm(asm.R0, 0, "exit"), asm.LoadMem(asm.R1, asm.R0, 0, asm.DWord), asm.Add.Imm(asm.R1, 1), asm.StoreMem(asm.R0, 0, asm.R1, asm.DWord)},
+	)
+	if withRegisters {
+		code = append(code, asm.StoreMem(asm.R0, 8, asm.R6, asm.DWord))
+	}
+	return append(code, asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return())
+}
+
+// Thread is one of this host. It may be used after its end, and then shows nothing that it has shown before.
+type Thread struct{ at address }
+
+// ThreadOf returns false if it has ended, or if [Prepare] has an error.
+func ThreadOf(tid int) (Thread, bool) {
+	table, ok := TableOf(tid)
+	if !ok {
+		return Thread{}, false
+	}
+	defer table.Close()
+	at := table.task()
+	return Thread{at}, at != 0
+}
+
+// Set counts from 0 for a thread that stands still.
+func (t *Tripwires) Set(thread Thread) error { return t.wires.Put(thread.at, wire{}) }
+
+// Missed tells why the counts cannot be relied on: the kernel skips a program that is running on the same processor already.
+func (t *Tripwires) Missed() error {
+	for _, p := range t.counters {
+		info, err := p.Info()
+		if err != nil {
+			return err
+		}
+		if missed, _ := info.RecursionMisses(); missed > 0 { // every kernel with the other programs tells it
+			return fmt.Errorf("the kernel has not counted %d events", missed)
+		}
+	}
+	return nil
+}
+
+// Close removes them.
+func (t *Tripwires) Close() {
+	for _, l := range t.links {
+		_ = l.Close() // it is only a descriptor
+	}
+	for _, p := range append(t.counters, t.reader) {
+		_ = p.Close() // likewise, or nil
+	}
+	_ = t.wires.Close()
+}

@@ -1,0 +1,129 @@
+// Package ahead dumps a container's sleeping processes before the freeze, and tells under the freeze which of those dumps still hold.
+//
+//	running  Dump: one process at a time is stopped, dumped without pages and files, and put on a tripwire
+//	frozen   Sleepers.Pages, Sleepers.Copied: its memory is copied as ever -> Sleepers.Decide: CRIU takes over the images
+//
+// What those images hold, a process changes only by running, which trips its wire. The little that others can change is compared: see
+// [kernel.Portrait]. Any doubt leaves the process to the usual dump.
+package ahead
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/vzcluster/vzcluster/internal/kernel"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+)
+
+// Steps for tests of faults. Each is taken for each process, while that is stopped.
+const (
+	stepMend failpoint.Step = "host.ahead-mend"
+	stepDump failpoint.Step = "host.ahead-dump"
+)
+
+// Resting returns those of some processes whose threads all sleep in calls that can be made again.
+func Resting(pids []int) (resting []int) {
+	for _, pid := range pids {
+		if rests(proc.Threads(pid)) {
+			resting = append(resting, pid)
+		}
+	}
+	return resting
+}
+
+func rests(tids []int) bool {
+	for _, tid := range tids {
+		if !blocked.Rests(tid) {
+			return false
+		}
+	}
+	return len(tids) > 0
+}
+
+// Dump has c dump each of the processes that still rests. Beside an error it may return those that it has dumped until then. Close the result.
+func Dump(ctx context.Context, c *CRIU, pids []int) (*Sleepers, error) {
+	wires, err := kernel.NewTripwires(2 * len(blocked.Threads(pids))) // they may start more
+	if err != nil {
+		return nil, fmt.Errorf("tripwires: %w", err)
+	}
+	s := &Sleepers{dir: c.dir, wires: wires, all: map[int]*sleeper{}}
+	for _, pid := range pids {
+		if err := ctx.Err(); err != nil {
+			return s, err
+		}
+		if tids := proc.Threads(pid); rests(tids) {
+			if err := s.dump(ctx, c, pid, tids); err != nil {
+				return s, fmt.Errorf("process %d: %w", pid, err)
+			}
+		}
+	}
+	return s, nil
+}
+
+// dump leaves out a process that is not fit for it. An error is one of CRIU's as a whole.
+func (s *Sleepers) dump(ctx context.Context, c *CRIU, pid int, tids []int) error {
+	before := blocked.Observe(tids)
+	stopped := c.order(orderStop, pid, nil)
+	tids = proc.Threads(pid)
+	resting, err := failpoint.Get(ctx, stepMend, func() (bool, error) { return mend(c, before, tids), nil })
+	if err != nil {
+		return err // without its client CRIU restarts the calls
+	}
+	var p *sleeper
+	if stopped && resting {
+		p, err = failpoint.Get(ctx, stepDump, func() (*sleeper, error) { return s.dumpStopped(c, tids), nil })
+	}
+	if c.order(orderRelease, pid, nil); c.err != nil || err != nil || p == nil {
+		return errors.Join(c.err, err)
+	}
+	status, _ := proc.Read(pid, "status") // it has ended
+	if ids := proc.IDs(status); len(ids) > 0 {
+		m, err := pagemap.Read(filepath.Join(s.dir, fmt.Sprintf("pagemap-%d.img", ids[len(ids)-1])))
+		if err != nil {
+			return err
+		}
+		p.pages, s.all[pid] = m.Pages(), p
+	}
+	return nil
+}
+
+// mend has the stopped threads make their calls again, here and after a restore. It tells whether each is in one.
+func mend(c *CRIU, before blocked.Sleepers, tids []int) bool {
+	calls, all := before.Interrupted(tids, false), len(tids) > 0
+	for _, tid := range tids {
+		var r blocked.Registers
+		ok := c.order(orderGetRegisters, tid, &r)
+		if changed, _ := calls.Mend(tid, &r); ok && changed {
+			ok = c.order(orderSetRegisters, tid, &r)
+		}
+		all = all && ok && blocked.Restarts(&r)
+	}
+	return all
+}
+
+// dumpStopped returns nil if the process is not fit for it, or is changed meanwhile.
+func (s *Sleepers) dumpStopped(c *CRIU, tids []int) *sleeper {
+	p := &sleeper{}
+	for _, tid := range tids {
+		t, ok := kernel.ThreadOf(tid)
+		look, seen := s.wires.Look(t)
+		if !ok || !seen || !look.Alone || look.Signalled || look.Reports {
+			return nil
+		}
+		p.threads = append(p.threads, thread{t, look})
+	}
+	if !c.order(orderDump, 0, nil) {
+		return nil
+	}
+	for _, t := range p.threads {
+		if _, same := t.look(s.wires); !same || s.wires.Set(t.Thread) != nil {
+			return nil
+		}
+	}
+	return p
+}

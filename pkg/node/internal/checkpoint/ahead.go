@@ -1,0 +1,111 @@
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// roleAhead is that of the CRIU which dumps sleeping processes before the freeze.
+const roleAhead = "ahd"
+
+// DumpAhead dumps the processes that sleep, so that the freeze can skip those that still do. It follows a round of memory, and precedes Arm. If it fails,
+// the freeze is longer.
+func (s *Dumper) DumpAhead(ctx context.Context) {
+	if s.memory == nil || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
+		return
+	}
+	begin := time.Now()
+	if err := s.dumpAhead(ctx); err != nil && ctx.Err() == nil {
+		s.log.Warn("sleeping processes are left to the freeze", "err", err)
+	}
+	s.log.Info("dumped ahead", "processes", s.sleepers.Len(), "took", time.Since(begin))
+}
+
+func (s *Dumper) dumpAhead(ctx context.Context) error {
+	b, err := s.boxes.RunningBox(s.c)
+	if err != nil {
+		return err
+	}
+	pids, err := cgroup.Pids(b.Cgroups)
+	if err != nil {
+		return err
+	}
+	// CRIU needs init itself for every dump.
+	if pids = ahead.Resting(slices.DeleteFunc(pids, func(pid int) bool { return pid == b.Init })); len(pids) == 0 {
+		return nil
+	}
+	work := s.workDir(s.id, roleAhead)
+	images := filepath.Join(work, "images")
+	if err := errors.Join(criu.ProbeKernel(ctx, s.cfg.CRIU), sys.EmptyDir(images)); err != nil {
+		return err
+	}
+	files, err := openImageFiles(images, work)
+	if err != nil {
+		return err
+	}
+	defer files.close()
+	w, err := s.worker(ctx, s.id, roleAhead, criu.Config{Dumps: b.Init})
+	if err != nil {
+		return err
+	}
+	hasten(w, s.log)
+	opts := commonOpts(files)
+	opts.Pid, opts.LeaveRunning = proto.Int32(int32(b.Init)), proto.Bool(true)
+	c, err := ahead.Start(ctx, w, opts, images)
+	if err != nil {
+		return err
+	}
+	s.sleepers, err = ahead.Dump(ctx, c, pids)
+	return errors.Join(err, c.End())
+}
+
+// endAhead removes the images, which takes its time. The CRIU of a former agent ends by itself, and must not be killed in a process that runs.
+func (s *Dumper) endAhead(ctx context.Context) {
+	if err := s.awaitWork(ctx, s.id, roleAhead); err != nil {
+		s.log.Warn("the images of sleeping processes were not removed", "err", err)
+	}
+}
+
+// viewer is the CRIU of a dump, as the last round of memory sees it.
+type viewer struct {
+	*criu.Worker
+	*ahead.Sleepers
+	seized <-chan struct{}
+}
+
+// Pages waits for CRIU. Its stop ends the last calls, and only then does the kernel write down how long they had yet to sleep.
+func (v viewer) Pages(pid int) *memory.Pages {
+	if v.Len() == 0 {
+		return nil
+	}
+	<-v.seized
+	return v.Sleepers.Pages(pid)
+}
+
+// skipSleepers is called when CRIU holds all tasks, after the last look at memory.
+func (d *dump) skipSleepers() {
+	if d.sleepers == nil {
+		return
+	}
+	dumped := d.sleepers.Len()
+	pids, err := cgroup.Pids(d.cgroup)
+	asleep := 0
+	if err == nil {
+		asleep, err = d.sleepers.Decide(pids)
+	}
+	if err != nil {
+		d.log.Warn("processes that were dumped ahead are dumped again", "err", err)
+	}
+	d.log.Info("still asleep", "processes", asleep, "of", dumped)
+}
