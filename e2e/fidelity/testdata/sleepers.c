@@ -303,8 +303,11 @@ FIXTURE(signalled_meanwhile)
 		doze();
 		_exit(own);
 	}
-	sleeper = all[N - 1];
-	ahead();
+	for (int i = 0; i < N; i++)
+		await_state(all[i], 'S');
+	tell("asleep");
+	while (access("/gate/open", F_OK)) /* asleep, it would be stopped itself */
+		;
 	tell("changed");
 	for (int i = 0; i < N; i++) {
 		for (long end = milliseconds() + 100 + 2000 * !i; milliseconds() < end;)

@@ -45,8 +45,9 @@ func rests(tids []int) bool {
 	return len(tids) > 0
 }
 
-// Dump has c dump each of the processes that still rests. Beside an error it may return those that it has dumped until then. Close the result.
-func Dump(ctx context.Context, c *CRIU, pids []int) (*Sleepers, error) {
+// Dump has c dump each of the processes that still rests, and that fit allows when it is stopped. Beside an error it may return those that it has
+// dumped until then. Close the result.
+func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sleepers, error) {
 	wires, err := kernel.NewTripwires(2 * len(blocked.Threads(pids))) // they may start more
 	if err != nil {
 		return nil, fmt.Errorf("tripwires: %w", err)
@@ -57,7 +58,7 @@ func Dump(ctx context.Context, c *CRIU, pids []int) (*Sleepers, error) {
 			return s, err
 		}
 		if tids := proc.Threads(pid); rests(tids) {
-			if err := s.dump(ctx, c, pid, tids); err != nil {
+			if err := s.dump(ctx, c, pid, tids, fit); err != nil {
 				return s, fmt.Errorf("process %d: %w", pid, err)
 			}
 		}
@@ -66,7 +67,7 @@ func Dump(ctx context.Context, c *CRIU, pids []int) (*Sleepers, error) {
 }
 
 // dump leaves out a process that is not fit for it. An error is one of CRIU's as a whole.
-func (s *Sleepers) dump(ctx context.Context, c *CRIU, pid int, tids []int) error {
+func (s *Sleepers) dump(ctx context.Context, c *CRIU, pid int, tids []int, fit func(int) bool) error {
 	before := blocked.Observe(tids)
 	stopped := c.order(orderStop, pid, nil)
 	tids = proc.Threads(pid)
@@ -75,7 +76,7 @@ func (s *Sleepers) dump(ctx context.Context, c *CRIU, pid int, tids []int) error
 		return err // without its client CRIU restarts the calls
 	}
 	var p *sleeper
-	if stopped && resting {
+	if stopped && resting && fit(pid) {
 		p, err = failpoint.Get(ctx, stepDump, func() (*sleeper, error) { return s.dumpStopped(c, tids), nil })
 	}
 	if c.order(orderRelease, pid, nil); c.err != nil || err != nil || p == nil {

@@ -3,17 +3,20 @@ package checkpoint
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // roleAhead is that of the CRIU which dumps sleeping processes before the freeze.
@@ -45,6 +48,10 @@ func (s *Dumper) dumpAhead(ctx context.Context) error {
 	if pids = ahead.Resting(slices.DeleteFunc(pids, func(pid int) bool { return pid == b.Init })); len(pids) == 0 {
 		return nil
 	}
+	// No code is injected into a container that cannot be dumped. Arm says why.
+	if found, err := s.Blockers(ctx, s.c, 0, s.NewInodes); err != nil || slices.ContainsFunc(found, func(b cluster.Blocker) bool { return !b.Transient }) {
+		return err
+	}
 	work := s.workDir(s.id, roleAhead)
 	images := filepath.Join(work, "images")
 	if err := errors.Join(criu.ProbeKernel(ctx, s.cfg.CRIU), sys.EmptyDir(images)); err != nil {
@@ -66,7 +73,10 @@ func (s *Dumper) dumpAhead(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.sleepers, err = ahead.Dump(ctx, c, pids)
+	s.sleepers, err = ahead.Dump(ctx, c, pids, func(pid int) bool {
+		open, err := quick.Names(fmt.Sprintf("/proc/%d/fd", pid))
+		return err == nil && !tooLimited(pid, len(open))
+	})
 	return errors.Join(err, c.End())
 }
 

@@ -33,7 +33,6 @@ func (*dumpable) Inventory(g *carry.Guest) (lines []string, err error) {
 // Busy finds processes whose limits leave no room for the code that CRIU injects, which takes a memfd and a few descriptors.
 // sshd sets such limits until a client has logged in.
 func (*dumpable) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
-	const spareDescriptors, memfdSize = 4, 256 << 10
 	all, err := g.Processes()
 	highest := highestDescriptor()
 	for _, p := range all {
@@ -41,15 +40,21 @@ func (*dumpable) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 			found = append(found, p.Blocker("limits", fmt.Sprintf("has a descriptor above number %d, which leaves CRIU no room for its own", highest),
 				"try again later, raise the agents' limit on open files, or "+carry.RestartRemedy))
 		}
-		var files, size unix.Rlimit
-		if unix.Prlimit(p.Host, unix.RLIMIT_NOFILE, nil, &files) != nil || unix.Prlimit(p.Host, unix.RLIMIT_FSIZE, nil, &size) != nil {
-			continue // it has exited, or Detect reports it
-		}
-		if files.Cur < uint64(len(p.Files)+spareDescriptors) || size.Cur < memfdSize {
+		if tooLimited(p.Host, len(p.Files)) {
 			found = append(found, p.Blocker("limits", "has a limit on open files or file size that is too low for a dump", "try again later, or raise the limit"))
 		}
 	}
 	return found, err
+}
+
+// tooLimited judges a process with so many open descriptors.
+func tooLimited(pid, open int) bool {
+	const spareDescriptors, memfdSize = 4, 256 << 10
+	var files, size unix.Rlimit
+	if unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &files) != nil || unix.Prlimit(pid, unix.RLIMIT_FSIZE, nil, &size) != nil {
+		return false // it has exited, or Detect reports it
+	}
+	return files.Cur < uint64(open+spareDescriptors) || size.Cur < memfdSize
 }
 
 // highestDescriptor is the last number that a restored process may have. CRIU keeps its own descriptors above that, below a multiple of 128 within
