@@ -14,6 +14,7 @@ var (
 	c       *harness.Cluster
 	first   = flag.Int("first", 1, "the first seed")
 	seeds   = flag.Int("seeds", 12, "how many programs to try")
+	meddled = flag.Int("meddled", 6, "how many programs to change between the dump ahead and the freeze")
 	without = flag.String("without", "thread-settings,firewall", `units and patches to turn off in turn, separated by commas, or "all"`)
 )
 

@@ -8,6 +8,7 @@
 #include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/shm.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/uio.h>
@@ -140,6 +141,21 @@ FIXTURE(kept_files)
 	ahead();
 	put(file, " and new"), close(file), SYS(unlink("mapped")), SYS(rename("before", "after"));
 	freeze(), wake();
+}
+
+FIXTURE(kept_shared_memory)
+{
+	volatile int *both = (int *)SYS(mmap(NULL, 8192, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
+	volatile int *left = (int *)SYS(mmap(NULL, 8192, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
+	volatile int *segment = (int *)SYS(shmat(SYS(shmget(IPC_PRIVATE, 8192, 0600)), NULL, 0));
+
+	SLEEPER(doze(), CHECK(both[0] == 1 && both[1024] == 2 && left[1024] == 3 && segment[1024] == 4));
+	ahead();
+	both[0] = 1, left[1024] = 3, segment[1024] = 4;
+	SYS(munmap((void *)left, 8192)), SYS(shmdt((void *)segment));
+	freeze();
+	both[1024] = 2;
+	wake();
 }
 
 static void *waits_for_events(void *unused)

@@ -1,11 +1,15 @@
-// generated SEED [all | rare=N | KIND]: see program.h. It makes /g/ready, goes on when /g/go exists, and then makes /g/done.
+// generated SEED [all | rare=N | meddle | KIND]: see program.h. It makes /g/ready, goes on when /g/go exists, and then makes /g/done.
 // With "all", every ordinary kind is made several times. With "rare=N", the Nth rare kind is made too. With a kind, only that is made.
+// With "meddle", some actors run again and others are changed from outside, when /g/meddle or /g/go exists. It then makes /g/meddled.
 // Without a seed it lists the rare kinds. "generated restless NAME" is a program of restless.c.
 #include "program.h"
 
 #include <grp.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdarg.h>
+#include <sys/resource.h>
+#include <sys/uio.h>
 
 #define MOST_ACTORS 8
 #define RARE_EVERY 32 // seeds
@@ -18,7 +22,8 @@ static struct {
 	volatile int ready[MOST_ACTORS], turn, done;
 	pid_t task[1024];
 	volatile char idle[1024];
-	struct wait wait[MOST_ACTORS];
+	struct wait wait[MOST_ACTORS], again[MOST_ACTORS];
+	volatile bool meddling;
 	struct kind *rare, *only;
 	bool all;
 } *world;
@@ -34,6 +39,7 @@ struct actor {
 	int pollable[512];
 };
 static __thread struct actor self = {.number = -1};
+static volatile int poked;
 
 unsigned below(unsigned n) { // splitmix64
 	uint64_t z = world->random += 0x9e3779b97f4a7c15;
@@ -185,6 +191,14 @@ static void act(int number) {
 	w->pid = getpid(), w->tid = gettid();
 	world->ready[number] = 1;
 	block(w);
+	if (world->meddling) {
+		make_any(), make_any();
+		*w = world->again[number];
+		w->pid = getpid(), w->tid = gettid();
+		world->ready[number] = 2;
+		block(w);
+	}
+	if (poked) say("poked with %d", poked);
 	if (world->turn != number) say("woke before its turn");
 	while (world->turn != number) usleep(1000);
 	see_thread();
@@ -203,10 +217,44 @@ static struct kind *rare_kind(unsigned n) {
 			if (k->flags & RARE && !n--) return k;
 }
 
+static void change_from_outside(const struct wait *w) {
+	char path[64];
+	int value = serial(), fd;
+
+	switch (below(7)) {
+	case 0: SEE(prlimit(w->pid, RLIMIT_MSGQUEUE, &(struct rlimit){value, value}, NULL)); break;
+	case 1: SEE(setpriority(PRIO_PROCESS, w->tid, 19)); break;
+	case 2: SEE(sched_setscheduler(w->tid, SCHED_BATCH, &(struct sched_param){})); break;
+	case 3: SEE(syscall(SYS_tgkill, w->pid, w->tid, SIGRTMIN + 9)); break;
+	case 4:
+		sprintf(path, "/proc/%d/oom_score_adj", w->pid);
+		SEE(write(fd = MUST(open(path, O_WRONLY)), "999", 3));
+		close(fd);
+		break;
+	default: SEE(process_vm_writev(w->pid, &(struct iovec){&value, sizeof value}, 1, &(struct iovec){(void *)&poked, sizeof value}, 1, 0));
+	}
+}
+
+static void meddle(void) {
+	while (access("/g/meddle", F_OK) && access("/g/go", F_OK)) usleep(10000);
+	world->meddling = true;
+	for (int i = 0; i < world->actors; i++) {
+		int what = below(3);
+		if (what == 1) change_from_outside(&world->wait[i]);
+		if (what) continue;
+		wake(&(struct wait[]){world->wait[i]}[0]); // the actor replaces its own
+		while (world->ready[i] != 2) usleep(200);
+		await_state(world->wait[i].tid, 'S');
+	}
+	world->meddling = false;
+	close(MUST(creat("/g/meddled", 0666)));
+}
+
 static int by_name(const void *a, const void *b) { return strcmp(((struct kind *)a)->name, ((struct kind *)b)->name); }
 
 int main(int argc, char **argv) {
 	unsigned seed = argc > 1 ? atoi(argv[1]) : 0, n;
+	bool meddles = argc > 2 && !strcmp(argv[2], "meddle");
 	sigset_t blocked;
 
 	qsort(__start_kinds, __stop_kinds - __start_kinds, sizeof(struct kind), by_name);
@@ -232,10 +280,12 @@ int main(int argc, char **argv) {
 	MUST(sigprocmask(SIG_SETMASK, &blocked, NULL));
 	enrol();
 	for (int i = 0; i < world->wanted; i++) prepare_wait(&world->wait[i]);
+	for (int i = 0; meddles && i < world->wanted; i++) prepare_wait(&world->again[i]);
 	while (world->actors < world->wanted) start_actor();
 	for (int i = 0; i < world->actors; i++) await_state(world->wait[i].tid, 'S');
 	close(MUST(creat("/g/ready", 0666)));
 
+	if (meddles) meddle();
 	while (access("/g/go", F_OK)) usleep(10000);
 	for (int i = 0; i < world->actors; i++) {
 		world->turn = i;
