@@ -193,7 +193,7 @@ static void act(int number) {
 	block(w);
 	if (world->meddling) {
 		make_any(), make_any();
-		*w = world->again[number];
+		w = &world->again[number];
 		w->pid = getpid(), w->tid = gettid();
 		world->ready[number] = 2;
 		block(w);
@@ -242,7 +242,7 @@ static void meddle(void) {
 		int what = below(3);
 		if (what == 1) change_from_outside(&world->wait[i]);
 		if (what) continue;
-		wake(&(struct wait[]){world->wait[i]}[0]); // the actor replaces its own
+		wake(&world->wait[i]);
 		while (world->ready[i] != 2) usleep(200);
 		await_state(world->wait[i].tid, 'S');
 	}
@@ -289,7 +289,7 @@ int main(int argc, char **argv) {
 	while (access("/g/go", F_OK)) usleep(10000);
 	for (int i = 0; i < world->actors; i++) {
 		world->turn = i;
-		wake(&world->wait[i]);
+		wake(world->ready[i] == 2 ? &world->again[i] : &world->wait[i]);
 		for (int ms = 0; world->done != i && ms < 20000; ms++) usleep(1000);
 		if (world->done != i) {
 			say("actor %d hangs or has died", i);
