@@ -15,6 +15,7 @@ criu check >/dev/null 2>&1 || true # it remembers what the kernel can do
 for run in $(seq "$runs"); do
 	setsid bash -c "for i in \$(seq $more); do sleep 1000000 & done; exec sleep 1000000" </dev/null >/dev/null 2>&1 &
 	root=$!
+	until [[ $(<"/proc/$root/comm") == sleep ]]; do sleep 0.05; done # it has started all others
 	sleep 0.5
 	mkdir -p "$images/$run" "$out/$run"
 	criu dump --tree "$root" --images-dir "$images/$run" --log-file dump.log -v1 || { cat "$images/$run/dump.log" >&2; exit 1; }

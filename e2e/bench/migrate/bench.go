@@ -29,8 +29,6 @@ const (
 	readBefore, readAfter = 2 * time.Second, 4 * time.Second
 	// asBefore is the share of what they got before the move that counts as such.
 	asBefore = 0.9
-	// moreProcesses starts so many, none of which hangs on the command that did it.
-	moreProcesses = "for i in $(seq %d); do setsid sleep 1000000 </dev/null >/dev/null 2>&1 & done"
 	// maxFailures in a row end a way's part of a size.
 	maxFailures = 3
 )
@@ -198,7 +196,7 @@ func (b *bench) fresh(ctx context.Context, t *row) (err error) {
 		return fmt.Errorf("%s: %w", t.way.name(), err)
 	}
 	if more := b.part.Processes; more > 0 {
-		if err := t.way.run(ctx, fmt.Sprintf(moreProcesses, more)); err != nil {
+		if err := t.way.run(ctx, b.part.moreProcesses()); err != nil {
 			return fmt.Errorf("%s: start %d processes: %w", t.way.name(), more, err)
 		}
 	}

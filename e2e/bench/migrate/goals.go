@@ -30,7 +30,7 @@ const (
 type goal struct {
 	number        int
 	what          string
-	limit, got    string
+	limit, got    string // without a limit it is only reported
 	known, within bool
 }
 
@@ -101,14 +101,16 @@ func writeGoals(w io.Writer, all []goal) error {
 	fmt.Fprintln(w, "\nthe goals of a move")
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, g := range all {
-		word := "reached"
+		wanted, word := "wanted "+g.limit, "reached"
 		switch {
+		case g.limit == "":
+			wanted, word = "no goal", ""
 		case !g.known:
 			word = "not measured"
 		case !g.within:
 			word = "NOT reached"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\twanted %s\t%s\n", g.number, g.what, g.got, g.limit, word)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\n", g.number, g.what, g.got, wanted, word)
 	}
 	return t.Flush()
 }

@@ -32,7 +32,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, about 10 minutes), estimates (100 moves of mixed guests), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
+	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, under 20 minutes), estimates (100 moves of mixed guests), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
 	flag.Func("sizes", "MiB of data in Redis, `N,N...` (default 0,64,256,1024,4096; with -workload 0)", func(v string) (err error) {
 		o.sizes, err = parseSizes(v)
 		return err
@@ -41,6 +41,7 @@ func main() {
 	flag.StringVar(&o.Rate, "rate", "", "cap the links of the two hosts, such as 1gbit (default: no cap)")
 	flag.Float64Var(&o.Dirty, "dirty", 0, "write to so many `PERCENT` of the data's pages per second")
 	flag.IntVar(&o.Processes, "processes", 0, "have so many more processes in the container")
+	flag.DurationVar(&o.Wake, "wake", 0, "have each of the -processes wake at this `INTERVAL` (default: never)")
 	flag.IntVar(&o.Clients, "load", 0, "have redis-benchmark read data all the time with so many `CLIENTS`, and tell when it gets as much as before")
 	flag.DurationVar(&o.Limit, "max-downtime", 0, "order our moves, but for the first one, with this limit, and tell how many kept it, and how many were refused")
 	flag.StringVar(&o.Workload, "workload", "", "run this beside Redis: "+strings.Join(workloads, " or ")+"; implies -only "+oursName)
@@ -58,7 +59,7 @@ func main() {
 	if o.sizes == nil {
 		o.sizes = sizes
 	}
-	if flag.NArg() > 0 || o.runs < 1 || o.Processes < 0 || o.Clients < 0 || o.Limit < 0 || (o.only != "" && !slices.Contains(wayNames, o.only)) ||
+	if flag.NArg() > 0 || o.runs < 1 || o.Processes < 0 || o.Wake < 0 || (o.Wake > 0 && o.Processes == 0) || o.Clients < 0 || o.Limit < 0 || (o.only != "" && !slices.Contains(wayNames, o.only)) ||
 		(o.Workload != "" && (!slices.Contains(workloads, o.Workload) || o.only != oursName)) || ((o.plan == planQuick || o.plan == planEstimates) && o.only != "") ||
 		(o.plan != "" && (!slices.Contains(planNames, o.plan) || o.Setting != idle)) {
 		flag.Usage()

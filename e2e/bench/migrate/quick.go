@@ -8,12 +8,18 @@ import (
 // The settings of the quick plan: what real guests pay for.
 var (
 	manyProcesses = Setting{Processes: 60}
+	thousand      = Setting{Processes: 1000}
+	waking        = Setting{Processes: 60, Wake: time.Second / 5}
+	forking       = Setting{Workload: forkingWorkload}
 	stockGuest    = Setting{Workload: systemdWorkload}
 	database      = Setting{Workload: postgresWorkload}
 	inTmpfs       = Setting{Workload: tmpfsWorkload}
 	inSystemV     = Setting{Workload: systemVWorkload}
 	heavyWriter   = Setting{Rate: "400mbit", Dirty: 100} // of heavyMiB: twice the link's 47.7 MiB/s
 )
+
+// baseline is the row of whose gap the other guests' are given as multiples.
+var baseline = idle
 
 const (
 	heavyMiB = 96
@@ -26,12 +32,12 @@ func oursOnly(s Setting, mib, runs int) part {
 	return part{Setting: s, mib: mib, runs: map[string]int{oursName: runs}}
 }
 
-// quickParts has at most so many moves in a part. The idle Redis has more than the others, since three goals depend on it.
+// quickParts has at most so many moves in a part. The idle Redis has more than the others, since most goals depend on it.
 func quickParts(most int) []part {
 	n := min(5, most)
 	empty, crowd := oursOnly(idle, 0, min(9, most)), oursOnly(manyProcesses, 0, n)
 	empty.runs[classicName], crowd.runs[classicName] = n, n
-	return []part{crowd, empty, oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
+	return []part{crowd, empty, oursOnly(thousand, 0, n), oursOnly(waking, 0, n), oursOnly(forking, 0, n), oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
 		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n)}
 }
 
@@ -39,7 +45,10 @@ func quickParts(most int) []part {
 func quickGoals(results []Result) []goal {
 	var out []goal
 	add := func(what string, got, base time.Duration, limit float64) {
-		g := goal{number: len(out) + 1, what: what, limit: fmt.Sprintf("%.2f", limit), got: "-", known: got > 0 && base > 0}
+		g := goal{number: len(out) + 1, what: what, got: "-", known: got > 0 && base > 0}
+		if limit > 0 {
+			g.limit = fmt.Sprintf("%.2f", limit)
+		}
 		if g.known {
 			share := float64(got) / float64(base)
 			g.got, g.within = fmt.Sprintf("%.3f (%s by %s)", share, millis(got), millis(base)), share <= limit
@@ -47,10 +56,23 @@ func quickGoals(results []Result) []goal {
 		out = append(out, g)
 	}
 	gap := func(mib int, s Setting) time.Duration { return find(results, mib, s).Ours.GapMedian }
+	for _, row := range []struct {
+		what    string
+		setting Setting
+		limit   float64 // 0: there is no goal
+	}{
+		{"idle Redis", idle, 0.6},
+		{"60 sleeping processes", manyProcesses, 0.8},
+		{"1,000 sleeping processes", thousand, 1.5},
+		{"60 processes that wake five times a second", waking, 3.5},
+		{"a fork each second", forking, 0},
+		{"stock systemd guest", stockGuest, 1.2},
+		{"systemd and pgbench -c 4", database, 2.5},
+	} {
+		add(row.what+", by the idle Redis", gap(0, row.setting), gap(0, baseline), row.limit)
+	}
 	add("idle Redis, by runc + rsync", gap(0, idle), find(results, 0, idle).Classic.GapMedian, 0.10)
-	add("60 more processes, by runc + rsync", gap(0, manyProcesses), find(results, 0, manyProcesses).Classic.GapMedian, 0.30)
-	add("stock systemd guest, by the idle Redis", gap(0, stockGuest), gap(0, idle), 3)
-	add("systemd and pgbench -c 4, by the idle Redis", gap(0, database), gap(0, idle), 5.5)
+	add("60 sleeping processes, by runc + rsync", gap(0, manyProcesses), find(results, 0, manyProcesses).Classic.GapMedian, 0.30)
 	add("1 GiB in a tmpfs, by 1 GiB of private memory", gap(0, inTmpfs), gap(goalMiB, idle), 1.5)
 	add("1 GiB of System V, by 1 GiB of private memory", gap(0, inSystemV), gap(goalMiB, idle), 1.5)
 	add("writing twice what the link carries: worst gap, by the goal", find(results, heavyMiB, heavyWriter).Ours.GapWorst, downtimeGoal, 2)

@@ -12,6 +12,7 @@ type Setting struct {
 	Rate      string        `json:"rate,omitempty"`      // cap of the hosts' links
 	Dirty     float64       `json:"dirty,omitempty"`     // percent of the data's pages that are written to per second
 	Processes int           `json:"processes,omitempty"` // beside Redis and its init
+	Wake      time.Duration `json:"wake_ns,omitempty"`   // how long each of those sleeps at a time; 0: for good
 	Clients   int           `json:"clients,omitempty"`   // that read all the time
 	Limit     time.Duration `json:"limit_ns,omitempty"`  // of the time that our containers may stand still
 	// These are for our containers only.
@@ -52,6 +53,7 @@ func name(mib int, s Setting) string {
 	add(s.Rate != "", "%s", s.Rate)
 	add(s.Dirty > 0, "%v %%/s written", s.Dirty)
 	add(s.Processes > 0, "%d more processes", s.Processes)
+	add(s.Wake > 0, "waking every %v", s.Wake)
 	add(s.Clients > 0, "%d readers", s.Clients)
 	add(s.Limit > 0, "limit %v", s.Limit)
 	add(s.Workload != "", "%s", s.Workload)

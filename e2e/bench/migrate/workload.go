@@ -18,20 +18,31 @@ const (
 	mappedWorkload   = "mapped"     // a file in a tmpfs that a process keeps open and mapped for writing
 	systemdWorkload  = "systemd"    // stock Debian 12
 	postgresWorkload = "postgresql" // in a systemd guest, under pgbench
+	forkingWorkload  = "forking"    // a shell that runs a new program each second
 	bareWorkload     = "bare"       // nothing, and its root is nearly empty, so that a move takes little time besides the gap
 )
 
-var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, systemdWorkload, postgresWorkload, bareWorkload}
+var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, systemdWorkload, postgresWorkload, forkingWorkload, bareWorkload}
+
+// moreProcesses is a script that starts those of the setting, none of which hangs on the command that did it.
+func (s Setting) moreProcesses() string {
+	program := "sleep 1000000"
+	if s.Wake > 0 {
+		program = fmt.Sprintf("tail -f -s %f /dev/null", s.Wake.Seconds()) // as small as sleep; it polls a device
+	}
+	return fmt.Sprintf("for i in $(seq %d); do setsid %s </dev/null >/dev/null 2>&1 & done", s.Processes, program)
+}
 
 // removeUnused removes what find lists with some arguments, unless a process has it mapped or open.
 const removeUnused = `perl -e 'for (</proc/[0-9]*/maps>) { open M, $_; $keep{(split)[5]} = 1 for <M> } $keep{+readlink} = 1 for </proc/[0-9]*/fd/*>;
 	for (qx(find %s)) { chomp; $keep{$_} or unlink or rmdir }'`
 
-// script puts random data into shared memory, where a segment stays attached, and makes the root lean. Empty: there is nothing to do.
+// script starts the workload or puts random data into shared memory, where a segment stays attached, and makes the root lean. Empty: there is nothing to do.
 func (s Setting) script() string {
 	mib := cmp.Or(s.SharedMiB, goalMiB)
 	script := map[string]string{
-		tmpfsWorkload: fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", mib),
+		forkingWorkload: "setsid sh -c 'while :; do sleep 1; done' </dev/null >/dev/null 2>&1 &",
+		tmpfsWorkload:   fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", mib),
 		mappedWorkload: fmt.Sprintf(`mount -t tmpfs tmpfs /mnt; head -c %[1]dM /dev/urandom >/mnt/data
 		setsid -w perl -e 'open F, "+<", "/mnt/data" or die; $at = syscall(%[2]d, 0, %[1]d << 20, %[3]d, %[4]d, fileno F, 0); $at != -1 or die; fork and exit;
 		syscall(%[5]d, $at + 4096 * int rand(%[1]d << 8), 8, 0) while sleep 1' </dev/null >/dev/null 2>&1`,
