@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -49,7 +50,7 @@ func processes() []process {
 	return all
 }
 
-// descendants lists the living processes below pid, nearest first.
+// descendants lists the living processes below pid, nearest first. It reads every process of the host.
 func descendants(pid int) []int {
 	children := map[int][]int{}
 	for _, p := range processes() {
@@ -59,6 +60,21 @@ func descendants(pid int) []int {
 	for queue := []int{pid}; len(queue) > 0; queue = queue[1:] {
 		all = append(all, children[queue[0]]...)
 		queue = append(queue, children[queue[0]]...)
+	}
+	return all
+}
+
+// family lists pid and the processes below it by the kernel's lists of children. Unlike descendants it may miss one whose sibling exits meanwhile.
+func family(pid int) []int {
+	all := []int{pid}
+	for i := 0; i < len(all); i++ {
+		for _, tid := range proc.Threads(all[i]) {
+			children, _ := proc.Read(all[i], fmt.Sprintf("task/%d/children", tid)) // none if it has ended
+			for field := range strings.FieldsSeq(children) {
+				child, _ := strconv.Atoi(field) // the kernel prints numbers
+				all = append(all, child)
+			}
+		}
 	}
 	return all
 }

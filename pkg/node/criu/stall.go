@@ -31,7 +31,7 @@ func (w *Worker) AwaitStallOf(ctx context.Context, limit time.Duration, tasks fu
 			return false
 		case <-tick.C:
 		}
-		if w.serving.Load() > 0 || runnable(w.pid) { // activity reads every process of the host
+		if w.serving.Load() > 0 || runnable(w.pid) {
 			last, idle = "", -1
 		} else if now := w.activity(); now != last || slices.ContainsFunc(tasks(), runnable) {
 			last, idle = now, -1
@@ -48,7 +48,7 @@ func runnable(tid int) bool {
 // activity changes whenever the worker or one of its helpers runs.
 func (w *Worker) activity() string {
 	var b strings.Builder
-	for _, pid := range append(descendants(w.pid), w.pid) {
+	for _, pid := range family(w.pid) {
 		for _, name := range []string{"stat", "status"} { // CPU time, context switches
 			text, _ := proc.Read(pid, name)
 			b.WriteString(text[max(0, strings.Index(text, "voluntary_ctxt_switches")):])
