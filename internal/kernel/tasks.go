@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/link"
 )
@@ -29,6 +30,9 @@ type view struct {
 	layout  layout           // of sockets and their queues
 	missing []string         // in it; then no socket is read
 	bits    map[Field]uint64 // the masks of its fields that are one bit
+
+	areas     *ebpf.Program
+	noHolders error // why [OnlyHolders] fails with this kernel
 }
 
 var loadView = sync.OnceValues(func() (v *view, err error) {
@@ -52,6 +56,7 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.findMarks(k.spec)
 		v.portrait = findPortrait(k.spec)
 		v.layout.add(k.spec, aioFields...) // a kernel may lack asynchronous I/O
+		v.noHolders = v.findHolders(k.spec)
 		return k.listTasks()
 	})
 	return v, err

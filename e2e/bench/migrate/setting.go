@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -34,7 +35,7 @@ type part struct {
 
 // dataMiB is the data in Redis and in shared memory.
 func (p part) dataMiB() int {
-	if p.Workload == tmpfsWorkload || p.Workload == systemVWorkload || p.Workload == mappedWorkload {
+	if slices.Contains([]string{tmpfsWorkload, systemVWorkload, mappedWorkload, anonymousWorkload}, p.Workload) {
 		return p.mib + cmp.Or(p.SharedMiB, goalMiB)
 	}
 	return p.mib

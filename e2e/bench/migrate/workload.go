@@ -13,16 +13,17 @@ import (
 
 // What may run in a container beside Redis.
 const (
-	tmpfsWorkload    = "tmpfs"
-	systemVWorkload  = "sysv"
-	mappedWorkload   = "mapped"     // a file in a tmpfs that a process keeps open and mapped for writing
-	systemdWorkload  = "systemd"    // stock Debian 12
-	postgresWorkload = "postgresql" // in a systemd guest, under pgbench
-	forkingWorkload  = "forking"    // a shell that runs a new program each second
-	bareWorkload     = "bare"       // nothing, and its root is nearly empty, so that a move takes little time besides the gap
+	tmpfsWorkload     = "tmpfs"
+	systemVWorkload   = "sysv"
+	mappedWorkload    = "mapped"     // a file in a tmpfs that a process keeps open and mapped for writing
+	anonymousWorkload = "anonymous"  // shared memory that four processes have inherited, and write to
+	systemdWorkload   = "systemd"    // stock Debian 12
+	postgresWorkload  = "postgresql" // in a systemd guest, under pgbench
+	forkingWorkload   = "forking"    // a shell that runs a new program each second
+	bareWorkload      = "bare"       // nothing, and its root is nearly empty, so that a move takes little time besides the gap
 )
 
-var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, systemdWorkload, postgresWorkload, forkingWorkload, bareWorkload}
+var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, anonymousWorkload, systemdWorkload, postgresWorkload, forkingWorkload, bareWorkload}
 
 // moreProcesses is a script that starts those of the setting, none of which hangs on the command that did it.
 func (s Setting) moreProcesses() string {
@@ -47,6 +48,10 @@ func (s Setting) script() string {
 		setsid -w perl -e 'open F, "+<", "/mnt/data" or die; $at = syscall(%[2]d, 0, %[1]d << 20, %[3]d, %[4]d, fileno F, 0); $at != -1 or die; fork and exit;
 		syscall(%[5]d, $at + 4096 * int rand(%[1]d << 8), 8, 0) while sleep 1' </dev/null >/dev/null 2>&1`,
 			mib, unix.SYS_MMAP, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED, unix.SYS_GETRANDOM),
+		anonymousWorkload: fmt.Sprintf(`setsid -w perl -e '$at = syscall(%[2]d, 0, %[1]d << 20, %[3]d, %[4]d, -1, 0); $at != -1 or die;
+		syscall(%[5]d, $at + ($_ << 20), 1 << 20, 0) for 0 .. %[1]d - 1; fork and exit; fork; fork;
+		syscall(%[5]d, $at + 4096 * int rand(%[1]d << 8), 8, 0) while sleep 1' </dev/null >/dev/null 2>&1`,
+			mib, unix.SYS_MMAP, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_ANONYMOUS, unix.SYS_GETRANDOM),
 		systemVWorkload: fmt.Sprintf(`setsid -w perl -e '$id = shmget(0, %[1]d << 20, 0600) // die; syscall(%[2]d, $id + 0, 0, 0); open R, "/dev/urandom";
 		for (0 .. %[1]d - 1) { read R, $b, 1 << 20; shmwrite $id, $b, $_ << 20, 1 << 20 or die } fork or sleep' </dev/null >/dev/null 2>&1`, mib, unix.SYS_SHMAT),
 	}[s.Workload]

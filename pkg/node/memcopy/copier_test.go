@@ -45,6 +45,10 @@ func TestMain(m *testing.M) {
 		holdSegments()
 		return
 	}
+	if len(os.Args) == 4 && os.Args[1] == "mapped" {
+		holdMapped(os.Args[2], os.Args[3])
+		return
+	}
 	if os.Getenv("VZ_MEMCOPY") != "" {
 		if err := behave(); err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -22,13 +22,14 @@ import (
 
 // segment is shared memory that is no file of the container's: anonymous, of System V, or a memfd.
 type segment struct {
-	id      memory.Space // CRIU's images call it by its inode
-	name    string       // see memory.Run
-	file    *os.File     // the whole of it
-	pages   *memory.Pages
-	about   memory.Segment
-	systemV *systemV // nil: it is another kind
-	watch   watch
+	id       memory.Space // CRIU's images call it by its inode
+	name     string       // see memory.Run
+	file     *os.File     // the whole of it
+	pages    *memory.Pages
+	about    memory.Segment
+	systemV  *systemV                 // nil: it is another kind
+	mappings []memtrack.SharedMapping // those that were found, and begin at its start
+	watch    watch
 }
 
 func (g *segment) isFile() bool { return g.id.ID&memory.FileSegment != 0 }
@@ -47,9 +48,9 @@ func (c *Copier) findSegments(ctx context.Context, r *memory.Round, pids []int) 
 	if len(before)+len(c.shared) == 0 {
 		return nil
 	}
-	watches := map[memory.Space]*watch{}
+	earlier := map[memory.Space]*segment{}
 	for i, g := range before {
-		watches[g.id] = &before[i].watch
+		earlier[g.id] = &before[i]
 	}
 	var homes map[uint32]memory.Segment
 	if c.Homes != nil {
@@ -69,7 +70,7 @@ func (c *Copier) findSegments(ctx context.Context, r *memory.Round, pids []int) 
 		if g.about.ID = g.id.ID; g.about.Kind != memory.OtherSegment && len(list) < mostListed {
 			list = append(list, g.about)
 		}
-		c.beginWatch(g, watches[g.id])
+		c.beginWatch(g, earlier[g.id])
 	}
 	c.beginReleasing(homes)
 	return r.List(ctx, list)
@@ -96,7 +97,11 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 	if err != nil {
 		return nil
 	}
-	seen := map[string]bool{}
+	type inodeOf struct {
+		number  uint64
+		systemV bool // which counts for itself
+	}
+	seen, mappings := map[string]bool{}, map[inodeOf][]memtrack.SharedMapping{}
 	open := func(path string) {
 		if len(all) == mostListed { // each takes a descriptor of the agent's
 			return
@@ -125,8 +130,10 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 			if strings.HasPrefix(m.Path, "/SYSV") && ipcNamespace(pid) != own { // its number may mean another one here
 				continue
 			}
-			if id, _ := strconv.Atoi(m.Inode); strings.HasPrefix(m.Path, "/SYSV") && table[id] != nil && m.Offset == 0 {
-				table[id].mappings = append(table[id].mappings, memtrack.SharedMapping{Pid: pid, Start: m.Start, End: m.End})
+			if m.Offset == 0 {
+				id, _ := strconv.ParseUint(m.Inode, 10, 64) // the kernel prints a number
+				key := inodeOf{id, strings.HasPrefix(m.Path, "/SYSV")}
+				mappings[key] = append(mappings[key], memtrack.SharedMapping{Pid: pid, Start: m.Start, End: m.End})
 			}
 			if inode := m.Device + " " + m.Inode; !seen[inode] {
 				seen[inode] = true
@@ -144,6 +151,7 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 		if link, _ := os.Readlink(ownPath(g.file)); strings.HasPrefix(link, "/SYSV") {
 			all[i].systemV = table[int(g.id.ID)]
 		}
+		all[i].mappings = mappings[inodeOf{g.id.ID, all[i].systemV != nil}]
 	}
 	if err != nil {
 		log.Debug("shared memory that nobody uses is left to the dump", "err", err)

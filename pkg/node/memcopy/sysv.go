@@ -9,10 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
-	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
 )
 
 // initOf finds the process whose IPC namespace is the container's. Segments in nested ones come with the dump.
@@ -31,9 +29,8 @@ func ipcNamespace(pid int) string {
 // systemV is what is known of a System V segment. Only mappings write to one, and the kernel notes the second in which the last of them came or went, also by
 // fork, exit, mremap or mprotect. So while its state stays the same, all writes show in the mappings that were found.
 type systemV struct {
-	state    sysvshm.Segment
-	settled  bool // the next mapping that comes or goes changes state
-	mappings []memtrack.SharedMapping
+	state   sysvshm.Segment
+	settled bool // the next mapping that comes or goes changes state
 }
 
 // listSystemV returns the segments in a process's IPC namespace, by ID. Read it before the mappings.
@@ -74,29 +71,8 @@ func detached(pid int, s sysvshm.Segment, before []segment, open func(path strin
 	return err
 }
 
-// mostMapped limits the size of all mappings together, as a multiple of the segment's data. Beyond it, scanning their page tables is no faster than a comparison.
-const mostMapped = 16
-
-// protect begins to track writes, and tells whether it could. pages is how many have data.
-func (v *systemV) protect(t *memtrack.Tracker, pages uint64) bool {
-	whole := wholePages(v.state.Size)
-	if !v.settled || len(v.mappings) != v.state.Mappings || uint64(len(v.mappings))*whole > mostMapped*pages {
-		return false
-	}
-	// A part could grow and shrink in place, which leaves no trace.
-	return !slices.ContainsFunc(v.mappings, func(m memtrack.SharedMapping) bool {
-		return m.End-m.Start != whole*memory.PageSize || t.Protect(m) != nil
-	})
-}
-
-// unwritten returns those of some pages that nobody has written since protect. The container is frozen, and init is one of its processes.
-func (v *systemV) unwritten(t *memtrack.Tracker, init int, pages *memory.Pages) *memory.Pages {
-	if now, _ := listSystemV(init); now[v.state.ID] == nil || now[v.state.ID].state != v.state {
-		return &memory.Pages{}
-	}
-	for _, m := range v.mappings {
-		unwritten, _ := t.Unwritten(m) // none after an error
-		pages = common(pages, memory.PagesOf(runs(unwritten)))
-	}
-	return pages
+// unchanged tells whether no mapping has come or gone since v was listed. init is one of the container's processes.
+func (v *systemV) unchanged(init int) bool {
+	now, _ := listSystemV(init) // none after an error
+	return now[v.state.ID] != nil && now[v.state.ID].state == v.state
 }

@@ -22,8 +22,8 @@ type watch struct {
 	view []byte
 	of   identity
 
-	file      int  // for writers.none; 0: it is not watched
-	protected bool // see systemV.protect
+	file     int                 // for writers.none; 0: it is not watched
+	complete func(init int) bool // see Copier.protect; nil: its mappings are not protected
 }
 
 // identity tells files apart. A System V segment may have the inode of an earlier one.
@@ -49,23 +49,26 @@ func common(a, b *memory.Pages) *memory.Pages {
 	return memory.PagesOf(a.Except(memory.PagesOf(a.Except(b))))
 }
 
-// beginWatch is called before a round reads a segment. It takes the view from the segment's watch of the previous round, if that still fits.
-func (c *Copier) beginWatch(g *segment, before *watch) {
+// beginWatch is called before a round reads a segment. It takes the view from the segment of the previous round, if that still fits, and with it the
+// file: a second one would pass for another holder's.
+func (c *Copier) beginWatch(g *segment, before *segment) {
 	id, err := identify(ownPath(g.file))
 	if err != nil || g.pages.Len() < leastWatched || id.size > largestView {
 		return
 	}
 	w := &g.watch
-	if w.of = id; before != nil && before.of == id {
-		w.view, before.view = before.view, nil
+	if w.of = id; before != nil && before.watch.of == id {
+		g.file.Close()
+		g.file, before.file = before.file, nil
+		w.view, before.watch.view = before.watch.view, nil
 	}
 	if w.view == nil {
 		w.view, _ = unix.Mmap(int(g.file.Fd()), 0, int(wholePages(id.size)*memory.PageSize), unix.PROT_READ, unix.MAP_SHARED) // without one it is read
 	}
 	if g.isFile() {
 		w.file = c.writers.watch(g.file)
-	} else if g.systemV != nil {
-		w.protected = g.systemV.protect(c.track, g.pages.Len())
+	} else if g.systemV != nil || g.name != "" {
+		w.complete = c.protect(g)
 	}
 	present := c.present(w)
 	pages, err := data(g.file, present) // again: what has come since the first time has left no trace
@@ -107,10 +110,10 @@ func (c *Copier) changed(g *segment, pids []int) (_ *memory.Pages, err error) {
 		return &memory.Pages{}, nil
 	}
 	read, present := g.pages, c.present(w)
-	if g.pages, err = data(g.file, present); err != nil || !sure || !w.protected {
+	if g.pages, err = data(g.file, present); err != nil || !sure || w.complete == nil || !w.complete(initOf(pids)) {
 		return g.pages, err
 	}
-	return memory.PagesOf(g.pages.Except(g.systemV.unwritten(c.track, initOf(pids), common(read, present)))), nil
+	return memory.PagesOf(g.pages.Except(c.unwritten(g, common(read, present)))), nil
 }
 
 // forecast notes what the freeze will have to do with shared memory if the container goes on as in this round.
@@ -123,7 +126,7 @@ func (c *Copier) forecast(sent *memory.Sent, pids []int) {
 			sent.FileBytes += bytes
 		case g.name != "":
 			sent.SharedBytes += bytes
-		case !w.protected && (w.file == 0 || c.writers.seen(w.file) || written()[w.of]):
+		case w.complete == nil && (w.file == 0 || c.writers.seen(w.file) || written()[w.of]):
 			sent.ComparedBytes += bytes
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -15,7 +14,7 @@ import (
 // manyMappings make a stop last some 15 ms.
 const manyMappings = 4096
 
-// register puts the anonymous mappings of a process under a userfaultfd, and those of System V segments. fd is the process's userfaultfd so far, or -1.
+// register puts the anonymous mappings of a process under a userfaultfd, and those of shared memory that is no file. fd is the process's userfaultfd so far, or -1.
 // The result takes its place, after an error too: it is fd, or fd is closed and it is a new one or -1.
 //
 // The kernel registers ranges, and splits a mapping that reaches beyond one. An mremap across such a split fails, so the process stands still from the
@@ -36,7 +35,7 @@ func register(pid, fd int) (_ int, costly bool, err error) {
 		}
 		var segments []mapping
 		for m := range maps {
-			if m.Shared() && strings.HasPrefix(m.Path, "/SYSV") {
+			if m.Shared() && isSegment(m.Path) {
 				segments = append(segments, mapping{start: m.Start, end: m.End})
 			} else if dumped(m) && m.Inode == "0" { // code too: the parts of a mapping join again only if all are registered
 				all = append(all, mapping{start: m.Start, end: m.End})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"unsafe"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -14,6 +15,11 @@ import (
 type SharedMapping struct {
 	Pid        int
 	Start, End uint64
+}
+
+// isSegment tells by a shared mapping's path whether it is of System V, anonymous, or of a memfd.
+func isSegment(path string) bool {
+	return strings.HasPrefix(path, "/SYSV") || path == "/dev/zero (deleted)" || strings.HasPrefix(path, "/memfd:")
 }
 
 var errUnwatched = errors.New("the process is not watched")
@@ -29,7 +35,7 @@ func (m SharedMapping) exists() error {
 	return errors.Join(err, errors.New("the mapping has gone, or is read-only"))
 }
 
-// Protect write-protects all of a System V segment's mapping, in a process that [Tracker.Look] has seen. That takes 2 MiB of page tables for each GiB.
+// Protect write-protects all of a mapping of shared memory that is no file, in a process that [Tracker.Look] has seen. That takes 2 MiB of page tables for each GiB.
 func (t *Tracker) Protect(m SharedMapping) error {
 	w := t.watched[m.Pid]
 	if w == nil || w.fd < 0 {
