@@ -58,7 +58,7 @@ static void run(int report, int cgroup_ns, char **cgroups)
 __attribute__((constructor)) static void monitor(int argc, char **argv)
 {
 	char error[512];
-	int report, file, started[2], status;
+	int report, file, started[2], status, last = -1;
 	pid_t command, pid;
 	ssize_t n;
 
@@ -80,6 +80,7 @@ __attribute__((constructor)) static void monitor(int argc, char **argv)
 	for (int fd = 0; fd < report; fd++) /* the command's descriptors: their peers wait for end of file */
 		close(fd);
 	close(started[1]);
+	(void)!chdir("/"); /* the command's directory may be a mount that has to go */
 	n = read(started[0], error, sizeof(error));
 	close(started[0]);
 	if (n > 0)
@@ -92,8 +93,10 @@ __attribute__((constructor)) static void monitor(int argc, char **argv)
 			close(report);
 			command = 0;
 		} else if (pid > 0) {
-			dprintf(file, "%d\n", status);
+			last = status;
 		}
 	}
+	if (last != -1) /* not earlier: if this process is killed, a helper's status would pass for init's */
+		dprintf(file, "%d\n", last);
 	_exit(0);
 }

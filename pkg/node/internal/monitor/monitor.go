@@ -6,7 +6,7 @@
 //
 //	vz-monitor REPORT-FD STATUS-FILE NEW-CGROUP-NS CGROUP-FILE... -- ENV... -- COMMAND...
 //
-// It writes the command's pid, or an error, to REPORT-FD and closes it when the command has ended. It appends the wait status of every
+// It writes the command's pid, or an error, to REPORT-FD and closes it when the command has ended. It writes the wait status of its last
 // other child to STATUS-FILE, which it keeps locked until it exits.
 package monitor
 
@@ -127,7 +127,7 @@ func Read(file string, patience time.Duration) (s Status, ok bool) {
 			return 0, false
 		}
 	}
-	for { // init is the last child to end
+	for { // the monitor of an earlier release has written one for each child, and init is the last
 		var next uint32
 		if _, err := fmt.Fscan(f, &next); err != nil {
 			return s, ok
