@@ -179,7 +179,7 @@ func start(name string, s Streams) (_ *process, err error) {
 		p.cmd.Stdout = ends[2][1]
 	}
 	if err == nil {
-		err = p.cmd.Start()
+		err = withSlack(p.cmd.Start)
 	}
 	for _, pipe := range ends {
 		for _, f := range pipe {

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package child
+
+func withSlack(start func() error) error { return start() }
