@@ -24,7 +24,7 @@ needs:
   lab:
     setup: [bin/vzmaster, bin/vznode, bin/vzctl-cluster, bin/vzlab, bin/vzprobe, bin/vzwork, bin/vzmemcheck]
     minutes: 4
-    uses: [./cmd/..., ./e2e/lab/vzlab, ./e2e/redisprobe/vzprobe, ./e2e/workload/vzwork, ./e2e/memcheck]
+    uses: [./cmd/..., ./pkg/node/internal/vznode-helper, ./e2e/lab/vzlab, ./e2e/redisprobe/vzprobe, ./e2e/workload/vzwork, ./e2e/memcheck]
     guards: [scripts/build.sh]
   failpoints: {setup: [bin/failpoints/vzmaster, bin/failpoints/vznode], minutes: 1, needs: [lab]}
   race: {setup: [bin/race/vzmaster, bin/race/vznode], minutes: 7, guards: [scripts/build.sh]} # also compiles, once for all, what the race suites share
@@ -120,7 +120,7 @@ suites:
     minutes: 2.5
     load: waits
     packages: [./e2e/real]
-    tests: [TestLife, TestTerminal, TestAgentKilled, TestMigrateThereAndBack, TestStateTravels, TestPostCopy, TestRoles, TestStopAndCopy]
+    tests: [TestLife, TestTerminal, TestAgentKilled, TestLauncherKilled, TestMigrateThereAndBack, TestStateTravels, TestPostCopy, TestRoles, TestStopAndCopy]
     needs: [lab, debian-redis, debian-postgres]
     guards: [pkg/migrate, pkg/node/internal/move, pkg/node/internal/checkpoint]
   - name: masters-core

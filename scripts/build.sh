@@ -7,10 +7,14 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 : "${GOTAGS:?run it by make}" "${GO_LDFLAGS:?run it by make}"
 
 # Programs that are named after their directory. They are built by one command, which compiles and links them side by side.
-declare -A together=([vzmaster]=cmd [vznode]=cmd [vzctl-cluster]=cmd [vzlab]=e2e/lab [vzetcd]=e2e/lab [vzprobe]=e2e/redisprobe)
+declare -A together=([vzmaster]=cmd [vznode]=cmd [vzctl-cluster]=cmd [vzlab]=e2e/lab [vzetcd]=e2e/lab [vzprobe]=e2e/redisprobe
+	[vznode-helper]=pkg/node/internal)
 
 # build OUTPUT [FLAG...] PACKAGE...: the compiler is faster if it collects its garbage less often.
 build() { GOGC=400 GOMEMLIMIT=1GiB go build -tags "$GOTAGS" -ldflags "$GO_LDFLAGS" -o "$@"; }
+
+# The agent comes with its helper.
+for name; do [[ ${name#*/} != vznode ]] || set -- "$@" "$name-helper"; done
 
 plain=() failpoints=() race=() others=()
 for name; do

@@ -49,6 +49,7 @@ for part; do
 	daemons)
 		program sbin vzmaster 8 'vzcluster master'
 		program sbin vznode 8 'vzcluster agent'
+		install -s bin/vznode-helper "$to/sbin/"
 		install packaging/vzcluster-setup.sh "$to/sbin/vzcluster-setup"
 		manual "$to/sbin/vzcluster-setup" 8 'set up a vzcluster host'
 		for unit in packaging/systemd/*; do

@@ -66,13 +66,13 @@ trap 'rm -rf "$stage"' EXIT
 DESTDIR=$stage/vzcluster PREFIX=/usr scripts/install.sh daemons
 rm -r "$stage/vzcluster/usr/lib/sysctl.d" # the package has it in /etc
 DESTDIR=$stage/vzcluster-cli PREFIX=/usr scripts/install.sh cli
-go_licences vzcluster bin/vzmaster bin/vznode
+go_licences vzcluster bin/vzmaster bin/vznode bin/vznode-helper
 go_licences vzcluster-cli bin/vzctl-cluster
 web_licences
 stage_criu
 
 VERSION=${VERSION:-$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=0~%cd.%h)}
-GLIBC=$(glibc_of bin/{vzmaster,vznode,vzctl-cluster})
+GLIBC=$(glibc_of bin/{vzmaster,vznode,vznode-helper,vzctl-cluster})
 CRIU_GLIBC=$(glibc_of "$VZ_CRIU_PREFIX/bin/criu")
 export VERSION GLIBC CRIU_GLIBC MAINTAINER=${MAINTAINER:-vzcluster}
 for config in packaging/deb/*.yaml; do

@@ -45,6 +45,22 @@ func TestAgentKilled(t *testing.T) {
 	alive(t, p)
 }
 
+// TestLauncherKilled: the launcher runs from the small program. Containers do not need it, and the next start gets a new one.
+func TestLauncherKilled(t *testing.T) {
+	ctx := harness.Context(t, 2*time.Minute)
+	redis(t, ctx, "launched", "10.77.1.29", "n1", 1)
+	before := initOf(t, ctx, "launched")
+	out, err := c.Lab.Exec(ctx, "n1", "sh", "-ec", "pid=$(pgrep -nx vz-launcher); readlink /proc/$pid/exe; kill -9 $pid")
+	if err != nil || !contains(string(out), "/vznode-helper") {
+		t.Fatalf("the launcher is %q: %v", out, err)
+	}
+	if after := initOf(t, ctx, "launched"); after != before {
+		t.Errorf("init started at %q before and at %q after the launcher's end", before, after)
+	}
+	c.Run(t, ctx, "stop", "launched")
+	c.Run(t, ctx, "start", "launched")
+}
+
 // TestLeaderKilled kills the leader at different moments of a migration: it still ends one way or the other, with one copy.
 func TestLeaderKilled(t *testing.T) {
 	ctx := harness.Context(t, 6*time.Minute)

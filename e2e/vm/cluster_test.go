@@ -42,6 +42,7 @@ func newCluster(t *testing.T, release string) (l *lab, n1, n2 *host) {
 func (l *lab) addNode(release string) *host {
 	h := l.addHost(release)
 	h.install(binDir+"/failpoints/vznode", "/usr/sbin/vznode")
+	h.install(binDir+"/failpoints/vznode-helper", "/usr/sbin/vznode-helper")
 	h.install(criutest.Own(l.t), "/opt/vz/criu/bin/criu")
 	for _, unit := range []string{"vznode.service", "vzcluster-containers.service"} {
 		run(l.t, "cp", filepath.Join(repo, "packaging/systemd", unit), h.root+"/usr/lib/systemd/system")

@@ -21,7 +21,7 @@ func TestCgroupV2(t *testing.T) {
 	}
 	if !testing.Short() {
 		run(t, "install", "-Dt", n1.root+"/opt/lab", "testdata/vzlab.sh", cacheDir+"/templates/busybox.tar",
-			binDir+"/vzlab", binDir+"/vzmaster", binDir+"/vznode", binDir+"/vzctl-cluster")
+			binDir+"/vzlab", binDir+"/vzmaster", binDir+"/vznode", binDir+"/vznode-helper", binDir+"/vzctl-cluster")
 	}
 	l.boot(debian13)
 	g.do(t, "start")

@@ -44,6 +44,8 @@ type Job[In, Out any] struct {
 	Work func(in In, stdin io.Reader, stdout io.Writer) (Out, error)
 	// Kinds are the errors that [errors.Is] still finds in the caller's process, besides a [syscall.Errno].
 	Kinds []error
+	// Program, if not nil, names the program to run. It must serve the same version of the job.
+	Program func() string
 }
 
 // Streams connect the caller with the work. Feed excludes the others.
@@ -94,7 +96,7 @@ func (j *Job[In, Out]) Run(ctx context.Context, in In, s Streams) (out Out, err 
 	if err := ctx.Err(); err != nil {
 		return out, err
 	}
-	p, err := start(j.Name, s)
+	p, err := start(j.Name, j.Program, s)
 	if err != nil {
 		return out, fmt.Errorf("start a process to read it: %w", err)
 	}
@@ -153,9 +155,11 @@ type process struct {
 	stderr                head
 }
 
-func start(name string, s Streams) (_ *process, err error) {
+func start(name string, program func() string, s Streams) (_ *process, err error) {
 	self := "/proc/self/exe" // also after an upgrade has replaced the file
-	if runtime.GOOS != "linux" {
+	if program != nil {
+		self = program()
+	} else if runtime.GOOS != "linux" {
 		if self, err = os.Executable(); err != nil {
 			return nil, err
 		}

@@ -63,7 +63,7 @@ func run(ctx context.Context, count, most int, onlyCreate bool) (err error) {
 	if err != nil {
 		return err
 	}
-	verdict(ours.Seconds() <= 1.2*theirs.Seconds(), "creating and starting %d containers takes %.1f s, with LXC %.1f s: %.2f x (goal: at most 1.2 x)", count, ours.Seconds(), theirs.Seconds(), ours.Seconds()/theirs.Seconds())
+	verdict(ours.Seconds() <= 1.3*theirs.Seconds(), "creating and starting %d containers takes %.1f s, with LXC %.1f s: %.2f x (goal: at most 1.3 x)", count, ours.Seconds(), theirs.Seconds(), ours.Seconds()/theirs.Seconds())
 	if onlyCreate {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/internal/tarfile"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/helper"
 )
 
 // Archives are unpacked in a process with limits: what has to be kept of their directories has no other bound.
@@ -46,7 +47,7 @@ type omission struct{ Path, Why string }
 var (
 	kinds = []error{ErrNotTar, ErrTooLarge, ErrTooManyEntries, fstree.ErrNoRoom, fstree.ErrUnsupported, io.ErrUnexpectedEOF, tar.ErrHeader}
 
-	unpackJob     = child.Job[order, outcome]{Name: "unpack", Work: work, Kinds: kinds}
+	unpackJob     = child.Job[order, outcome]{Name: "unpack", Work: work, Kinds: kinds, Program: program}
 	decompressJob = child.Job[bool, bool]{Name: "decompress", Kinds: kinds, Work: func(_ bool, in io.Reader, out io.Writer) (bool, error) {
 		plain, _, err := decompress(in)
 		if err == nil {
@@ -55,6 +56,11 @@ var (
 		return true, err
 	}}
 )
+
+func program() string {
+	path, _ := helper.Path() // the launcher logs the reason
+	return path
+}
 
 func init() {
 	unpackJob.Serve()

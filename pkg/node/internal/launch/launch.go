@@ -1,31 +1,26 @@
-// Package launch creates a container's init, and is the main function of the two helper processes that this takes.
+// Package launch creates a container's init, and is the main function of the processes that this takes.
 //
-// They run from this package's init function. It imports little, so that most of the program's other packages are not initialized for them.
+// One launcher runs libcontainer's side of all starts. It is not the agent, since a start that fails can leave a thread in the container's mount
+// namespace for good. libcontainer would make init a child of the launcher, but only a child of its [monitor] keeps its exit status whoever else
+// is killed. So the process that libcontainer starts only hands its descriptors and its environment over to the agent, which starts the real one
+// below a monitor. Init inherits nothing else from the launcher.
+//
+// These processes run from this package's init function, in vznode-helper or in the agent's own program.
 package launch
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"runtime"
-	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 	"github.com/opencontainers/runc/libcontainer/configs"
 	_ "github.com/opencontainers/runc/libcontainer/nsenter" // the C part that enters namespaces before Go's threads start
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
-
-// libcontainer makes init a child of whoever calls it. A short-lived launcher process does that below a monitor, which then inherits init.
-
-// launcherEnv marks this program as a launcher. Descriptor 3 is its socket to the agent, descriptor 4 becomes init's descriptor 3.
-const launcherEnv = "_VZ_LAUNCHER"
 
 // Request describes the init to create.
 type Request struct {
@@ -34,108 +29,40 @@ type Request struct {
 	Args, Env       []string
 }
 
-// CreateInit returns when init waits to be executed. Pass output to [ConnectOutput] once the container has its console, then close it.
-func CreateInit(req Request, statusFile string, moveThread func()) (output *os.File, err error) {
-	conn, theirConn, err := socketPair()
+// CreateInit returns when init waits to be executed. parent must name all cgroups of the request's configuration. moveThread is called on the
+// thread that the monitor comes from. Pass output to [ConnectOutput] once the container has its console, then close it.
+func (l *Launcher) CreateInit(req Request, parent monitor.Config, moveThread func()) (output *os.File, err error) {
+	s, err := l.open()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("launcher: %w", err)
 	}
-	defer conn.Close()
-	output, theirOutput, err := socketPair()
-	if err != nil {
-		return nil, errors.Join(err, theirConn.Close())
+	defer func() { l.close(s, err == nil) }()
+	s.setDeadline(l.startPatience)
+	lost := func(err error) error {
+		s.process.kill() // or it might go on with this start after the clean-up
+		return fmt.Errorf("the launcher was killed or hangs; start the container again: %w", err)
 	}
-	cmd := exec.Command("/proc/self/exe", "launcher")
-	cmd.Dir, cmd.Env, cmd.ExtraFiles = "/", []string{launcherEnv + "=1", "GOMAXPROCS=1", "GOGC=off"}, []*os.File{theirConn, theirOutput}
-	var waitEnd func()
-	err = thread.Do(func() (err error) {
-		moveThread()
-		_, waitEnd, err = monitor.Start(monitor.Config{StatusFile: statusFile}, cmd)
-		return err
-	})
-	theirConn.Close()
-	theirOutput.Close()
-	if err == nil {
-		var failure string
-		if err = errors.Join(json.NewEncoder(conn).Encode(req), json.NewDecoder(conn).Decode(&failure)); err != nil {
-			err = fmt.Errorf("launcher: %w", err)
-		} else if failure != "" {
-			err = errors.New(failure)
-		}
-		waitEnd()
+	if err := json.NewEncoder(s.conn).Encode(req); err != nil {
+		return nil, lost(err)
 	}
-	if err != nil {
-		return nil, errors.Join(err, output.Close())
-	}
-	return output, nil
-}
-
-// socketPair returns an end with deadlines for this process and a blocking one for a child.
-func socketPair() (ours, theirs *os.File, err error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, nil, os.NewSyscallError("socketpair", err)
-	}
-	_ = unix.SetNonblock(fds[0], true) // cannot fail on a new socket
-	return os.NewFile(uintptr(fds[0]), "socket"), os.NewFile(uintptr(fds[1]), "socket"), nil
-}
-
-// runLauncher is the launcher's main function.
-func runLauncher() {
-	unix.CloseOnExec(3)
-	unix.CloseOnExec(4)
-	conn, output := os.NewFile(3, "agent"), os.NewFile(4, "output")
-	err := thread.Do(func() error {
-		var req Request
-		if err := json.NewDecoder(conn).Decode(&req); err != nil {
-			return err
-		}
-		go func() { // do not outlive the agent: its successor cleans up
-			_, _ = io.Copy(io.Discard, conn)
-			os.Exit(1)
-		}()
-		lc, err := libcontainer.Create(req.StateRoot, req.CTID, req.Config)
-		if err != nil {
-			return err
-		}
-		const warnings = "3" // a level of logrus; without one, init sends dozens of lines for debugging
-		return lc.Start(&libcontainer.Process{Args: req.Args, Env: req.Env, Cwd: "/", Init: true, LogLevel: warnings, ExtraFiles: []*os.File{output}})
-	})
+	output, waitEnd, refused := takeOver(s.handover, req.Config.Rootfs, parent, moveThread)
 	var failure string
-	if err != nil {
-		failure = err.Error()
+	if err = json.NewDecoder(s.conn).Decode(&failure); err != nil {
+		err = lost(err)
+	} else if refused != nil && (failure == "" || !errors.Is(refused, errNoHandover)) {
+		err = refused
+	} else if failure != "" {
+		err = errors.New(failure)
 	}
-	_ = json.NewEncoder(conn).Encode(failure) // if this fails the agent reads end of file
-	os.Exit(0)
-}
-
-// ConnectOutput has the waiting init open the console as its standard output and error. A descriptor from the agent would belong to a
-// mount of the host, which CRIU cannot dump.
-func ConnectOutput(output *os.File) error {
-	err := output.SetDeadline(time.Now().Add(time.Minute))
-	if err == nil {
-		_, err = output.Write([]byte{1})
+	switch {
+	case err == nil:
+		waitEnd()
+		return output, nil
+	case refused == nil:
+		go waitEnd() // the clean-up ends a process that hangs
+		output.Close()
 	}
-	if err == nil {
-		_, err = io.Copy(io.Discard, output)
-	}
-	if err != nil {
-		return fmt.Errorf("connect init to the console: %w", err)
-	}
-	return nil
-}
-
-// awaitConsole is init's side of ConnectOutput. It runs beside libcontainer's set-up.
-func awaitConsole() {
-	agent := os.NewFile(3, "agent")
-	defer agent.Close()
-	if _, err := agent.Read(make([]byte, 1)); err != nil {
-		return
-	}
-	fd, err := unix.Open("/dev/console", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
-	if err != nil || unix.Dup3(fd, 2, 0) != nil || unix.Dup3(fd, 1, 0) != nil {
-		os.Exit(1)
-	}
+	return nil, err
 }
 
 // libcontainer starts the first process in a container as this program with the argument "init". Every program that contains this package
@@ -147,8 +74,8 @@ func init() {
 		}
 		libcontainer.Init() // does not return
 	}
-	if os.Getenv(launcherEnv) != "" {
-		runLauncher() // does not return
+	if len(os.Args) == 1 && os.Args[0] == launcherName {
+		serve() // does not return
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/launch"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/rlimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -45,6 +46,7 @@ type Host struct {
 	names     guestnames.Writer
 	lxcfs     *lxcfs.Daemon // nil: containers see the host's figures in /proc
 	guard     *guard.Client
+	launcher  *launch.Launcher
 	watch     *Watcher
 	resources []resource
 
@@ -59,7 +61,7 @@ type Host struct {
 // New makes the directories that running containers need. It starts nothing: see [Host.Run].
 func New(cfg hostconfig.Config, copies *copies.Store, net *hostnet.Links, consoles *console.Client) (h *Host, err error) {
 	h = &Host{cfg: cfg, log: cfg.Log, copies: copies, net: net, consoles: consoles, names: guestnames.Writer{Nameservers: cfg.Nameservers},
-		watch: newWatcher(), sessions: map[string]int{}}
+		launcher: launch.New(cfg.Log), watch: newWatcher(), sessions: map[string]int{}}
 	h.resources = newResources(h)
 	if err := rlimit.Lift(); err != nil {
 		h.log.Info("containers get no higher resource limits than this agent has, and share some of them", "err", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
@@ -62,7 +63,7 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 	if b.boots != nil {
 		req.Env = append(req.Env, b.boots.Env()...)
 	}
-	output, err := launch.CreateInit(req, h.StatusFile(b.CTID), h.SetApart)
+	output, err := h.launcher.CreateInit(req, monitor.Config{StatusFile: h.StatusFile(b.CTID), Cgroups: cgroup.Dirs(b.Cgroups)}, h.SetApart)
 	if err != nil && strings.Contains(err.Error(), req.Args[0]) { // libcontainer has only a text for a program that it cannot run
 		err = diag.Mark(cluster.CodeInitFailed, cluster.ContainerRef(b.CTID), err)
 	}

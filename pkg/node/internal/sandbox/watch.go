@@ -125,6 +125,7 @@ func (h *Host) Run(ctx context.Context) error {
 			h.watchMemory(ctid, pid)
 		}
 	}
+	defer h.launcher.Retire()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return h.watchExits(ctx) })
 	g.Go(func() error { return h.keepConsoles(ctx) })
