@@ -62,6 +62,8 @@ func TestTripwires(t *testing.T) {
 	check(t, wires.Set(thread))
 	check(t, cat.Process.Signal(unix.SIGSTOP))
 	const restart = -512
-	await("a stop", func(p Portrait, _ string) bool { return p.Events == 2 && p.Reports && p.Call == unix.SYS_READ && p.Result == restart })
+	await("a stop", func(p Portrait, _ string) bool {
+		return p.Events == 2 && p.Reports && p.Call == unix.SYS_READ && p.Result == restart
+	})
 	check(t, wires.Missed())
 }

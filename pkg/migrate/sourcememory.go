@@ -109,15 +109,15 @@ func (s *Source) memoryRounds(ctx context.Context) error {
 	return nil
 }
 
-// aheadDumper is an optional interface of a source's engine, which can dump sleeping processes while the container runs.
+// aheadDumper is an optional interface of a [memory.Source], whose engine can dump sleeping processes while the container runs.
 type aheadDumper interface {
-	DumpAhead(ctx context.Context, a Attempt)
+	DumpAhead(ctx context.Context)
 }
 
 // dumpAhead comes after the rounds of memory, which stop each process once.
 func (s *Source) dumpAhead(ctx context.Context) {
-	if d, ok := optional[aheadDumper](s.cfg.Engine); ok && s.mem.source != nil && !s.post {
-		d.DumpAhead(ctx, s.attempt)
+	if d, ok := s.mem.source.(aheadDumper); ok && !s.post {
+		d.DumpAhead(ctx)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
@@ -22,10 +23,17 @@ import (
 // roleAhead is that of the CRIU which dumps sleeping processes before the freeze.
 const roleAhead = "ahd"
 
+// memoryAndSleepers is the memory of a container whose sleeping processes are dumped ahead.
+type memoryAndSleepers struct {
+	*rounds
+	dumper *Dumper
+}
+
 // DumpAhead dumps the processes that sleep, so that the freeze can skip those that still do. It follows a round of memory, and precedes Arm. If it fails,
 // the freeze is longer.
-func (s *Dumper) DumpAhead(ctx context.Context) {
-	if s.memory == nil || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
+func (m memoryAndSleepers) DumpAhead(ctx context.Context) {
+	s := m.dumper
+	if !hostconfig.DumpsAhead() || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
 		return
 	}
 	begin := time.Now()

@@ -91,7 +91,7 @@ func (s *Dumper) CopyMemory() (memory.Source, error) {
 	files := func() []*os.File { return append(largeDevices(tmpfs.devices), tmpfs.large(init())...) }
 	s.memory = memcopy.New(func() ([]int, error) { return cgroup.Pids(m) }, files, s.cfg.MemoryOpener, s.log)
 	s.memory.Homes, s.memory.Prefills = func() map[uint32]memory.Segment { return tmpfs.homes(init()) }, s.targetPrepares()
-	return &rounds{Source: s.memory, look: s.turnToLook(s.c.CTID)}, nil
+	return memoryAndSleepers{&rounds{Source: s.memory, look: s.turnToLook(s.c.CTID)}, s}, nil
 }
 
 func (s *Dumper) targetPrepares() bool {

@@ -13,7 +13,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 )
 
 // Preflight implements [migrate.SourceEngine]. A refusal wraps [cluster.Blockers].
@@ -81,13 +80,6 @@ func (e *Engine) CopyMemory(_ context.Context, a migrate.Attempt) (memory.Source
 // ReadMemory implements [migrate.SourceEngine].
 func (e *Engine) ReadMemory(a migrate.Attempt) (func(id, first uint64, buf []byte) error, error) {
 	return e.checkpoints.Dumper(a.ID, a.Container, e.logOf(a)).ReadMemory()
-}
-
-// DumpAhead is for [migrate.Source], which calls it between the rounds of memory and Arm.
-func (e *Engine) DumpAhead(ctx context.Context, a migrate.Attempt) {
-	if hostconfig.DumpsAhead() {
-		e.source(a).DumpAhead(ctx)
-	}
 }
 
 // Arm implements [migrate.SourceEngine].
