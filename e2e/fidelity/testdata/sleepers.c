@@ -263,6 +263,29 @@ static char untouched[1 << 20];
 
 CHANGED(page, (void)0, poke(untouched + (1 << 19), 5), untouched[1 << 19] == 5)
 
+static volatile char *private_copy(int file)
+{
+	volatile char *text = (char *)SYS(mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, file, 0));
+
+	text[0] = 'x';
+	return text;
+}
+
+/* That drops the sleeper's copy of the page. */
+FIXTURE(changed_by_truncation)
+{
+	int gone = SYS(open("gone", O_CREAT | O_RDWR, 0600)), anew = SYS(open("anew", O_CREAT | O_RDWR, 0600));
+	volatile char *text;
+
+	put(gone, "a"), put(anew, "a");
+	SLEEPER(private_copy(gone), text = private_copy(anew), doze(), CHECK(text[0] == 'c'));
+	ahead();
+	SYS(ftruncate(gone, 0)), SYS(ftruncate(anew, 0)), SYS(pwrite(anew, "b", 1, 0));
+	freeze();
+	SYS(pwrite(anew, "c", 1, 0));
+	wake();
+}
+
 FIXTURE(changed_timer)
 {
 	struct itimerval left;

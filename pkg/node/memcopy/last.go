@@ -29,6 +29,7 @@ type last struct {
 	looked chan struct{} // closed when it is known what has changed, or err says why not
 	err    error
 	hidden map[memory.Space]*memory.Pages // what CRIU was not shown
+	first  []piece                        // read before CRIU goes on, which may yet inject code there
 
 	begun chan struct{} // closed when all of that was sent, or sendErr says why not
 	// Read when begun is closed:
@@ -47,10 +48,15 @@ func (c *Copier) Begin(ctx context.Context, r *memory.Round, v Viewer) {
 		defer close(l.begun)
 		var work []piece
 		work, l.err = c.lookLast(l, v)
+		var first memory.Sent
+		if l.err == nil && len(l.first) > 0 {
+			first, l.err = c.send(ctx, r, l.first)
+		}
 		l.sendErr = l.err
 		close(l.looked)
 		if l.err == nil {
 			l.sent, l.sendErr = c.sendLast(ctx, l, work)
+			l.sent.Pages, l.sent.Bytes, l.sent.Elided = l.sent.Pages+first.Pages, l.sent.Bytes+first.Bytes, l.sent.Elided+first.Elided
 		}
 	}()
 }
@@ -94,8 +100,7 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 		s := c.noteAs(id, p)
 		switch {
 		case v.Shows() && c.track.TellsOwn():
-			var done bool
-			if work, done = l.asleep(work, p, id, s, v); done {
+			if l.asleep(p, id, s, v) {
 				break
 			}
 			if err := l.hide(p, f, id, s, v); err != nil {
@@ -253,11 +258,7 @@ func (l *last) take(id memory.Space, s *space, first uint64, n int, content *cri
 	}
 	for i := range n {
 		page, p := first+uint64(i), buf[i*memory.PageSize:(i+1)*memory.PageSize]
-		hash := xxh3.HashSeed(p, l.w.c.seed)
-		s.mu.Lock() // those of a process that was dumped ahead are compared meanwhile
-		same := s.hashes.has(page, hash)
-		s.mu.Unlock()
-		if same {
+		if s.hashes.has(page, xxh3.HashSeed(p, l.w.c.seed)) {
 			continue
 		}
 		if err := l.w.add(l.ctx, id, page, p); err != nil {

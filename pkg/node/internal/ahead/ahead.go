@@ -12,9 +12,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -38,14 +42,24 @@ func Resting(pids []int) (resting []int) {
 
 func rests(tids []int) bool {
 	for _, tid := range tids {
-		if !blocked.Rests(tid) {
+		if !blocked.Rests(tid) || starves(tid) {
 			return false
 		}
 	}
 	return len(tids) > 0
 }
 
-// Dump has c dump each of the processes that still rests, and that fit allows when it is stopped. Beside an error it may return those that it has
+// starves tells whether the container's other processes could leave a thread less than a tenth of their time.
+func starves(tid int) bool {
+	const nicest = 10
+	attr, err := unix.SchedGetAttr(tid, 0)
+	return err != nil || attr.Policy == unix.SCHED_IDLE || attr.Nice > nicest
+}
+
+// stopLimit is how long one process may have stood still for the next to be dumped.
+const stopLimit = time.Second
+
+// Dump has c dump each of the processes that still rests, and that fit allows before and during its stop. Beside an error it may return those that it has
 // dumped until then. Close the result.
 func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sleepers, error) {
 	wires, err := kernel.NewTripwires(2 * len(blocked.Threads(pids))) // they may start more
@@ -57,10 +71,15 @@ func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sl
 		if err := ctx.Err(); err != nil {
 			return s, err
 		}
-		if tids := proc.Threads(pid); rests(tids) {
-			if err := s.dump(ctx, c, pid, tids, fit); err != nil {
-				return s, fmt.Errorf("process %d: %w", pid, err)
-			}
+		tids, begin := proc.Threads(pid), time.Now()
+		if !rests(tids) || !fit(pid) {
+			continue
+		}
+		if err := s.dump(ctx, c, pid, tids, fit); err != nil {
+			return s, fmt.Errorf("process %d: %w", pid, err)
+		}
+		if took := time.Since(begin); took > stopLimit {
+			return s, fmt.Errorf("process %d has stood still for %v", pid, took.Round(time.Millisecond))
 		}
 	}
 	return s, nil
@@ -82,13 +101,27 @@ func (s *Sleepers) dump(ctx context.Context, c *CRIU, pid int, tids []int, fit f
 	if c.order(orderRelease, pid, nil); c.err != nil || err != nil || p == nil {
 		return errors.Join(c.err, err)
 	}
-	status, _ := proc.Read(pid, "status") // it has ended
-	if ids := proc.IDs(status); len(ids) > 0 {
-		m, err := pagemap.Read(filepath.Join(s.dir, fmt.Sprintf("pagemap-%d.img", ids[len(ids)-1])))
-		if err != nil {
-			return err
+	return s.add(pid, p)
+}
+
+// add reads what the last round of memory needs. If the process has run or ended by now, that is never used.
+func (s *Sleepers) add(pid int, p *sleeper) error {
+	status, _ := proc.Read(pid, "status")
+	ids := proc.IDs(status)
+	if len(ids) == 0 {
+		return nil
+	}
+	p.pagemap = filepath.Join(s.dir, fmt.Sprintf("pagemap-%d.img", ids[len(ids)-1]))
+	m, err := pagemap.Read(p.pagemap)
+	if err != nil {
+		return err
+	}
+	p.pages, p.vdso, s.all[pid] = m.Pages(), &memory.Pages{}, p
+	maps, _ := proc.Maps(pid)
+	for m := range maps {
+		if m.Path == "[vdso]" {
+			p.vdso.Add(m.Start/memory.PageSize, (m.End-m.Start)/memory.PageSize)
 		}
-		p.pages, s.all[pid] = m.Pages(), p
 	}
 	return nil
 }

@@ -42,16 +42,15 @@ type order struct {
 	Registers blocked.Registers
 }
 
-// orderLimit is how long CRIU may take for one order, and to end. A process stands still meanwhile.
-const orderLimit = 10 * time.Second
+const startLimit = 10 * time.Second
 
-// CRIU is one that dumps ahead. Without its client it finishes the process that it holds, lets go of it, and ends.
+// CRIU is one that dumps ahead. Without its client it finishes the process that it holds, lets go of it, and ends. It must not be killed: the code that
+// it injects competes with the container's other processes, and may wait long for a processor.
 type CRIU struct {
-	dir    string
-	worker *criu.Worker
-	conn   net.Conn
-	ended  chan error
-	err    error // of the connection
+	dir   string
+	conn  net.Conn
+	ended chan error
+	err   error // of the connection
 }
 
 // Start gives a worker its request. opts name the container's init, and dir as the directory of the images. Call End unless there is an error.
@@ -64,12 +63,12 @@ func Start(ctx context.Context, w *criu.Worker, opts *rpc.CriuOpts, dir string) 
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	opts.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(opts.ProtoReflect().GetUnknown(), optDumpAhead, protowire.VarintType), 1))
-	c := &CRIU{dir: dir, worker: w, ended: make(chan error, 1)}
+	c := &CRIU{dir: dir, ended: make(chan error, 1)}
 	go func() {
 		defer l.Close()
 		c.ended <- w.Dump(context.WithoutCancel(ctx), opts, nil)
 	}()
-	if err = l.SetDeadline(time.Now().Add(orderLimit)); err == nil {
+	if err = l.SetDeadline(time.Now().Add(startLimit)); err == nil {
 		c.conn, err = l.Accept()
 	}
 	if err != nil {
@@ -89,7 +88,7 @@ func (c *CRIU) order(what int32, tid int, r *blocked.Registers) bool {
 	}
 	o := order{What: what, TID: int32(tid), Registers: *r}
 	var packet bytes.Buffer
-	c.err = errors.Join(binary.Write(&packet, binary.NativeEndian, o), c.conn.SetDeadline(time.Now().Add(orderLimit)))
+	c.err = binary.Write(&packet, binary.NativeEndian, o)
 	if c.err == nil {
 		_, c.err = c.conn.Write(packet.Bytes())
 	}
@@ -107,6 +106,5 @@ func (c *CRIU) order(what int32, tid int, r *blocked.Registers) bool {
 // End returns when CRIU has ended, and so holds no process.
 func (c *CRIU) End() error {
 	c.conn.Close()
-	defer time.AfterFunc(orderLimit, c.worker.Kill).Stop()
 	return <-c.ended
 }

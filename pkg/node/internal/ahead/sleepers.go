@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
@@ -26,9 +27,10 @@ type Sleepers struct {
 }
 
 type sleeper struct {
-	threads []thread
-	pages   *memory.Pages // that its page map names
-	copied  bool
+	threads     []thread
+	pagemap     string        // its image
+	pages, vdso *memory.Pages // that this names, and those among them that are the kernel's
+	copied      bool
 }
 
 type thread struct {
@@ -67,20 +69,20 @@ func (s *Sleepers) Offer(opts *rpc.CriuOpts) {
 	}
 }
 
-// Pages returns those that the images of a process name, if it has slept since; else nil. CRIU must hold the process.
-func (s *Sleepers) Pages(pid int) *memory.Pages {
+// Pages returns those that the images of a process name, and those of its vDSO, if it has slept since; else nil. CRIU must hold the process.
+func (s *Sleepers) Pages(pid int) (named, vdso *memory.Pages) {
 	if s == nil {
-		return nil
+		return nil, nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.all[pid]; p != nil && p.slept(s.wires) {
-		return p.pages
+		return p.pages, p.vdso
 	}
-	return nil
+	return nil, nil
 }
 
-// Copied says that the frozen process has no other pages, and that the target gets all of them without CRIU.
+// Copied says that the frozen process has just these pages, and that the target gets all of them without CRIU.
 func (s *Sleepers) Copied(pid int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,14 +92,11 @@ func (s *Sleepers) Copied(pid int) {
 }
 
 // Decide tells CRIU, which holds all these processes and has dumped none, whose images it may take over. After an error it takes over none.
-func (s *Sleepers) Decide(pids []int) (asleep int, err error) {
-	if s == nil {
-		return 0, nil
-	}
+func (s *Sleepers) Decide(pids []int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.all) == 0 {
-		return 0, nil
+		return nil
 	}
 	told := s.parentsToBeTold(pids)
 	maps.DeleteFunc(s.all, func(_ int, p *sleeper) bool {
@@ -105,13 +104,13 @@ func (s *Sleepers) Decide(pids []int) (asleep int, err error) {
 	})
 	if err := s.wires.Missed(); err != nil {
 		clear(s.all)
-		return 0, err
+		return err
 	}
 	var list []byte
 	for _, pid := range slices.Sorted(maps.Keys(s.all)) {
 		list = binary.NativeEndian.AppendUint32(list, uint32(pid))
 	}
-	return len(s.all), quick.WriteFile(filepath.Join(s.dir, "asleep"), list, 0o600) // a part of it is as true
+	return quick.WriteFile(filepath.Join(s.dir, "asleep"), list, 0o600) // a part of it is as true
 }
 
 // parentsToBeTold finds those whose wait would report a child's stop or continuation. Only the parent itself can tell whether it knows already.
@@ -129,6 +128,18 @@ func (s *Sleepers) parentsToBeTold(pids []int) map[kernel.ID]bool {
 		}
 	}
 	return parents
+}
+
+// Skipped counts those whose images a CRIU that has ended has taken over.
+func (s *Sleepers) Skipped() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.all {
+		if unix.Access(p.pagemap, unix.F_OK) != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // Close removes the tripwires. It may be repeated.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -36,61 +37,88 @@ func (m memoryAndSleepers) DumpAhead(ctx context.Context) {
 	if !hostconfig.DumpsAhead() || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
 		return
 	}
-	begin := time.Now()
-	if err := s.dumpAhead(ctx); err != nil && ctx.Err() == nil {
-		s.log.Warn("sleeping processes are left to the freeze", "err", err)
+	begin, ended := time.Now(), make(chan *ahead.Sleepers, 1)
+	go func() {
+		sleepers, err := s.dumpAhead(ctx)
+		if err != nil && ctx.Err() == nil {
+			s.log.Warn("sleeping processes are left to the freeze", "err", err)
+		}
+		ended <- sleepers
+	}()
+	select {
+	case s.sleepers = <-ended:
+		s.log.Info("dumped ahead", "processes", s.sleepers.Len(), "took", time.Since(begin))
+	case <-ctx.Done():
+		go func() { (<-ended).Close() }()
 	}
-	s.log.Info("dumped ahead", "processes", s.sleepers.Len(), "took", time.Since(begin))
 }
 
-func (s *Dumper) dumpAhead(ctx context.Context) error {
+// dumpAhead may outlast its context. It counts as the container's [look], so no dump begins before it has ended.
+func (s job) dumpAhead(ctx context.Context) (*ahead.Sleepers, error) {
+	if s.aheadLives(s.id) {
+		return nil, errors.New("the CRIU of a former agent has not ended")
+	}
 	b, err := s.boxes.RunningBox(s.c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	pids, err := cgroup.Pids(b.Cgroups)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// CRIU needs init itself for every dump.
 	if pids = ahead.Resting(slices.DeleteFunc(pids, func(pid int) bool { return pid == b.Init })); len(pids) == 0 {
-		return nil
+		return nil, nil
 	}
 	// No code is injected into a container that cannot be dumped. Arm says why.
-	if found, err := s.Blockers(ctx, s.c, 0, s.NewInodes); err != nil || slices.ContainsFunc(found, func(b cluster.Blocker) bool { return !b.Transient }) {
-		return err
+	if found, err := s.Blockers(ctx, s.c, 0, false); err != nil || slices.ContainsFunc(found, func(b cluster.Blocker) bool { return !b.Transient }) {
+		return nil, err
 	}
+	mine := s.turnToLook(s.c.CTID)
+	if err := mine.LockContext(ctx); err != nil {
+		return nil, err
+	}
+	defer mine.Unlock()
 	work := s.workDir(s.id, roleAhead)
 	images := filepath.Join(work, "images")
 	if err := errors.Join(criu.ProbeKernel(ctx, s.cfg.CRIU), sys.EmptyDir(images)); err != nil {
-		return err
+		return nil, err
 	}
 	files, err := openImageFiles(images, work)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer files.close()
 	w, err := s.worker(ctx, s.id, roleAhead, criu.Config{Dumps: b.Init})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	hasten(w, s.log)
 	opts := commonOpts(files)
 	opts.Pid, opts.LeaveRunning = proto.Int32(int32(b.Init)), proto.Bool(true)
 	c, err := ahead.Start(ctx, w, opts, images)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	s.sleepers, err = ahead.Dump(ctx, c, pids, func(pid int) bool {
+	namespace := func(pid int) string { link, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid)); return link } // it has ended
+	own := namespace(b.Init)
+	sleepers, err := ahead.Dump(ctx, c, pids, func(pid int) bool {
 		open, err := quick.Names(fmt.Sprintf("/proc/%d/fd", pid))
-		return err == nil && !tooLimited(pid, len(open))
+		return err == nil && namespace(pid) == own && !tooLimited(pid, len(open))
 	})
-	return errors.Join(err, c.End())
+	return sleepers, errors.Join(err, c.End())
 }
 
-// endAhead removes the images, which takes its time. The CRIU of a former agent ends by itself, and must not be killed in a process that runs.
+// aheadLives tells whether the CRIU of a job's dump ahead is still there. It ends by itself: see [ahead.CRIU].
+func (e *Engine) aheadLives(id string) bool {
+	now, cancel := context.WithCancel(context.Background())
+	cancel()
+	return errors.Is(criu.AwaitStale(now, e.workDir(id, roleAhead)), context.Canceled)
+}
+
+// endAhead removes the images, which takes its time.
 func (s *Dumper) endAhead(ctx context.Context) {
-	if err := s.awaitWork(ctx, s.id, roleAhead); err != nil {
+	if err := s.endWork(ctx, s.id, roleAhead); err != nil {
 		s.log.Warn("the images of sleeping processes were not removed", "err", err)
 	}
 }
@@ -103,9 +131,9 @@ type viewer struct {
 }
 
 // Pages waits for CRIU. Its stop ends the last calls, and only then does the kernel write down how long they had yet to sleep.
-func (v viewer) Pages(pid int) *memory.Pages {
+func (v viewer) Pages(pid int) (named, vdso *memory.Pages) {
 	if v.Len() == 0 {
-		return nil
+		return nil, nil
 	}
 	<-v.seized
 	return v.Sleepers.Pages(pid)
@@ -116,14 +144,11 @@ func (d *dump) skipSleepers() {
 	if d.sleepers == nil {
 		return
 	}
-	dumped := d.sleepers.Len()
 	pids, err := cgroup.Pids(d.cgroup)
-	asleep := 0
 	if err == nil {
-		asleep, err = d.sleepers.Decide(pids)
+		err = d.sleepers.Decide(pids)
 	}
 	if err != nil {
 		d.log.Warn("processes that were dumped ahead are dumped again", "err", err)
 	}
-	d.log.Info("still asleep", "processes", asleep, "of", dumped)
 }

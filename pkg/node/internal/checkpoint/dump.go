@@ -325,7 +325,7 @@ func (d *dump) showMappings(complete <-chan struct{}) {
 		case <-complete:
 			return
 		default:
-			if d.sleepers.Pages(all[i]) == nil {
+			if named, _ := d.sleepers.Pages(all[i]); named == nil {
 				_ = d.worker.ShowMappings(all[i])
 			}
 		}
@@ -410,6 +410,9 @@ func (s *Dumper) EndDump(ctx context.Context) error {
 	s.dump = nil
 	d.freezer.DropFrozen()
 	s.logCRIUTime("dump", d.worker)
+	if d.sleepers != nil {
+		s.log.Info("skipped under the freeze", "processes", d.sleepers.Skipped())
+	}
 	if err == nil {
 		var ok bool
 		if ok, err = d.freezer.Settled(ctx); err == nil && !ok {
