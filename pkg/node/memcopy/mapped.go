@@ -13,6 +13,9 @@ import (
 // mostMapped limits the size of all mappings together, as a multiple of the segment's data. Beyond it, scanning their page tables is no faster than a comparison.
 const mostMapped = 16
 
+// lookupPages could be compared in the time that it takes to look up a mapping in the kernel, and one more for each mapping that precedes it.
+const lookupPages = 256
+
 // protect begins to track writes to a segment that is no file. The result tells, under the freeze, whether all of them went through g.mappings;
 // init is one of the container's processes. nil: they cannot be tracked.
 func (c *Copier) protect(g *segment) (complete func(init int) bool) {
@@ -27,6 +30,9 @@ func (c *Copier) protect(g *segment) (complete func(init int) bool) {
 			return nil
 		}
 		return v.unchanged
+	}
+	if uint64(len(g.mappings))*lookupPages+g.before > g.pages.Len() {
+		return nil
 	}
 	// Other memory has no times of attachment, but without a descriptor only its mappings and their links in /proc lead to it.
 	mappings := make([]kernel.Mapping, len(g.mappings))

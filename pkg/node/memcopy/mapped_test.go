@@ -59,13 +59,13 @@ func finish(pid, pipe int) {
 // outside is a change by a process of the host, which is given the two processes, and the mapping's address and link.
 type outside func(t *testing.T, pids []int, at int64, link string)
 
-// mappedChange happens after the last round. most is how many pages the freeze may compare.
+// mappedChange happens after the last round. least and most bound the pages that the freeze compares.
 type mappedChange struct {
-	name    string
-	most    uint64
-	inside  func(m *mapper)
-	prepare func(m *mapper) (inside func()) // before the rounds
-	outside outside
+	name        string
+	least, most uint64
+	inside      func(m *mapper)
+	prepare     func(m *mapper) (inside func()) // before the rounds
+	outside     outside
 }
 
 func mapLink(link string) []byte {
@@ -141,6 +141,13 @@ var mappedChanges = []mappedChange{
 	{name: "a mapping of a part writes and goes", most: dataPages, prepare: func(m *mapper) func() {
 		at := must(unix.MremapPtr(unsafe.Add(m.at(), page), 0, nil, page, unix.MREMAP_MAYMOVE))
 		return func() { *(*byte)(at)++; check(unix.MunmapPtr(at, page)) }
+	}},
+	{name: "many mappings precede it", least: dataPages, most: dataPages, prepare: func(*mapper) func() {
+		b := must(unix.Mmap(-1, 0, 16*size, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)) // too large for a gap behind it
+		for at := 0; at < 2*dataPages*page; at += 2 * page {
+			check(unix.Mprotect(b[at:at+page], unix.PROT_READ))
+		}
+		return func() {}
 	}},
 	{name: "memfd: a descriptor writes and is closed", most: dataPages, prepare: func(m *mapper) func() {
 		fd := must(unix.Dup(m.fd))
@@ -261,7 +268,7 @@ func (c mappedChange) try(t *testing.T, kind string) {
 			c.outside(t, pids, int64(m.Start), fmt.Sprintf("/proc/%d/%s", pids[0], m.Link()))
 		}
 	}
-	if n, err := r.freeze()[g.id.ID], r.arrived(g.id.ID, g.file); err != nil || n > c.most {
-		t.Errorf("%d pages compared, want at most %d; %v", n, c.most, err)
+	if n, err := r.freeze()[g.id.ID], r.arrived(g.id.ID, g.file); err != nil || n < c.least || n > c.most {
+		t.Errorf("%d pages compared, want %d to %d; %v", n, c.least, c.most, err)
 	}
 }

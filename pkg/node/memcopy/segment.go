@@ -29,6 +29,7 @@ type segment struct {
 	about    memory.Segment
 	systemV  *systemV                 // nil: it is another kind
 	mappings []memtrack.SharedMapping // those that were found, and begin at its start
+	before   uint64                   // how many other mappings precede each of them in its process, together
 	watch    watch
 }
 
@@ -102,6 +103,7 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 		systemV bool // which counts for itself
 	}
 	seen, mappings := map[string]bool{}, map[inodeOf][]memtrack.SharedMapping{}
+	preceding := map[inodeOf]uint64{}
 	open := func(path string) {
 		if len(all) == mostListed { // each takes a descriptor of the agent's
 			return
@@ -123,7 +125,9 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 	table, err := listSystemV(init)
 	for _, pid := range pids {
 		maps, _ := proc.Maps(pid) // none if it has ended
+		var count uint64
 		for m := range maps {
+			count++
 			if name, _, _ := strings.Cut(m.Path, " "); !m.Shared() || name != anonymous && !strings.HasPrefix(name, "/SYSV") && !strings.HasPrefix(name, memfd) {
 				continue
 			}
@@ -134,6 +138,7 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 				id, _ := strconv.ParseUint(m.Inode, 10, 64) // the kernel prints a number
 				key := inodeOf{id, strings.HasPrefix(m.Path, "/SYSV")}
 				mappings[key] = append(mappings[key], memtrack.SharedMapping{Pid: pid, Start: m.Start, End: m.End})
+				preceding[key] += count
 			}
 			if inode := m.Device + " " + m.Inode; !seen[inode] {
 				seen[inode] = true
@@ -151,7 +156,8 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 		if link, _ := os.Readlink(ownPath(g.file)); strings.HasPrefix(link, "/SYSV") {
 			all[i].systemV = table[int(g.id.ID)]
 		}
-		all[i].mappings = mappings[inodeOf{g.id.ID, all[i].systemV != nil}]
+		key := inodeOf{g.id.ID, all[i].systemV != nil}
+		all[i].mappings, all[i].before = mappings[key], preceding[key]
 	}
 	if err != nil {
 		log.Debug("shared memory that nobody uses is left to the dump", "err", err)

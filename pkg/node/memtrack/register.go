@@ -14,6 +14,9 @@ import (
 // manyMappings make a stop last some 15 ms.
 const manyMappings = 4096
 
+// leastSegment is the size in bytes below which nobody tracks shared memory. A registered mapping does not join its neighbours.
+const leastSegment = 1 << 20
+
 // register puts the anonymous mappings of a process under a userfaultfd, and those of shared memory that is no file. fd is the process's userfaultfd so far, or -1.
 // The result takes its place, after an error too: it is fd, or fd is closed and it is a new one or -1.
 //
@@ -35,7 +38,7 @@ func register(pid, fd int) (_ int, costly bool, err error) {
 		}
 		var segments []mapping
 		for m := range maps {
-			if m.Shared() && isSegment(m.Path) {
+			if m.Shared() && isSegment(m.Path) && m.End-m.Start >= leastSegment {
 				segments = append(segments, mapping{start: m.Start, end: m.End})
 			} else if dumped(m) && m.Inode == "0" { // code too: the parts of a mapping join again only if all are registered
 				all = append(all, mapping{start: m.Start, end: m.End})
