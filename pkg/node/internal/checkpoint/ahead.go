@@ -49,7 +49,10 @@ func (m memoryAndSleepers) DumpAhead(ctx context.Context) {
 	case s.sleepers = <-ended:
 		s.log.Info("dumped ahead", "processes", s.sleepers.Len(), "took", time.Since(begin))
 	case <-ctx.Done():
-		go func() { (<-ended).Close() }()
+		go func() {
+			(<-ended).Close()
+			s.endAhead(context.WithoutCancel(ctx))
+		}()
 	}
 }
 

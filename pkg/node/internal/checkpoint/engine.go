@@ -110,7 +110,7 @@ func (e *Engine) worker(ctx context.Context, id, role string, cfg criu.Config) (
 // endWork kills a worker that an earlier agent left and removes the job's work directory.
 func (e *Engine) endWork(ctx context.Context, id, role string) error {
 	if role == roleAhead && e.aheadLives(id) {
-		return nil // a later Sweep removes it
+		return nil // its client or a later Sweep removes it
 	}
 	dir := e.workDir(id, role)
 	if err := criu.KillStale(ctx, dir); err != nil {
