@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 )
 
 // Carrier is an optional interface of an engine that migrates state which CRIU drops.
@@ -65,8 +67,10 @@ func optional[T any](engine any) (T, bool) {
 	case targetSteps:
 		engine = e.TargetEngine
 	}
-	c, ok := engine.(T)
-	return c, ok
+	if c, ok := engine.(T); ok {
+		return c, true
+	}
+	return hidden.ExtensionOf[T](engine)
 }
 
 // introduceTarget tells the engine what the target restores.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
@@ -133,6 +134,7 @@ type receiving struct {
 	tree     rootcopy.Trees
 	files    *fileReceiver
 	round    *vzpb.TransferRound
+	final    *vzpb.TransferRoundEnd // of the last round under a freeze
 	complete bool
 
 	sending sync.Mutex
@@ -157,21 +159,18 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		cancel()
 		_ = r.memory.Wait()
 	}()
+	if err := t.discardTwins(r.ctx); err != nil { // the source has given them up with the former stream
+		return err
+	}
 	_, replies, err := t.taker.OpenListing(r.ctx, open, r.send)
 	if err != nil {
 		return err
 	}
 	r.tree = t.taker.Trees()
-	if _, err := makeImagesDir(t.cfg.ImagesDir, t.attempt.ID); err != nil {
+	if err := r.expectImages(); err != nil {
 		return err
 	}
-	if err := errors.Join(os.RemoveAll(t.consoleDir()), os.Mkdir(t.consoleDir(), 0o700)); err != nil {
-		return err
-	}
-	if r.files, err = newFileReceiver(t.images(), t.consoleDir(), t.imageLimit()+t.unlinkedLimit()); err != nil {
-		return err
-	}
-	defer r.files.close()
+	defer func() { r.files.close() }()
 	kept, err := t.memory.open(t.memoryFile(), t.imageLimit(), open.Session)
 	if err != nil {
 		return err
@@ -215,6 +214,26 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 			return fmt.Errorf("%w: %w", errStream, r.ctx.Err())
 		}
 	}
+	return nil
+}
+
+// expectImages makes room for those of a dump.
+func (r *receiving) expectImages() error {
+	t := r.t
+	if _, err := makeImagesDir(t.cfg.ImagesDir, t.attempt.ID); err != nil {
+		return err
+	}
+	if err := errors.Join(os.RemoveAll(t.consoleDir()), os.Mkdir(t.consoleDir(), 0o700)); err != nil {
+		return err
+	}
+	files, err := newFileReceiver(t.images(), t.consoleDir(), t.imageLimit()+t.unlinkedLimit())
+	if err != nil {
+		return err
+	}
+	if r.files != nil {
+		r.files.close()
+	}
+	r.files = files
 	return nil
 }
 
@@ -264,7 +283,7 @@ func (r *receiving) frame(f *vzpb.TransferFrame) error {
 	case *vzpb.TransferFrame_RoundEnd:
 		return r.roundEnd(p.RoundEnd)
 	case *vzpb.TransferFrame_Manifest:
-		return r.manifest(p.Manifest.Body)
+		return r.manifest(p.Manifest)
 	}
 	return fmt.Errorf("unexpected frame %T", f.Part)
 }
@@ -287,6 +306,9 @@ func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 		return r.t.taker.Commit(r.ctx)
 	}
 	if round.Final {
+		if r.final = end; r.t.twins.stand.Load() { // they may be what keeps a number in use
+			return nil
+		}
 		return r.tree.CheckInodes()
 	}
 	if err := r.tree.Sync(r.ctx); err != nil {
@@ -304,6 +326,7 @@ func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 // memoryEnd answers when the whole round is here. What is missing may be on another stream behind files that wait for some on this one, so
 // nobody waits for it here.
 func (r *receiving) memoryEnd(e *vzpb.MemoryRoundEnd) {
+	running := len(r.files.files) == 0 // a dump's images come before the end of its round
 	r.memory.Go(func() error {
 		if err := r.t.memory.end(r.waiting, e); err != nil {
 			if r.waiting.Err() == nil {
@@ -311,13 +334,16 @@ func (r *receiving) memoryEnd(e *vzpb.MemoryRoundEnd) {
 			}
 			return err
 		}
+		if running {
+			r.t.followMemory()
+		}
 		return r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_MemoryDone{MemoryDone: &vzpb.TransferMemoryDone{Round: e.Round}}})
 	})
 }
 
 // manifest verifies everything and hands it over. CRIU restores damaged images without a word: this is the only check there is.
-func (r *receiving) manifest(body []byte) error {
-	t := r.t
+func (r *receiving) manifest(frame *vzpb.TransferManifest) error {
+	t, body, arrived := r.t, frame.Body, time.Now()
 	end := t.watch.begin(StageVerify)
 	if r.round != nil || r.files.f != nil {
 		return errors.New("the manifest came before the end of what it names")
@@ -337,6 +363,9 @@ func (r *receiving) manifest(body []byte) error {
 	}
 	st := &staging{body: body, tree: r.tree}
 	if err := r.memory.Wait(); err != nil {
+		return err
+	}
+	if final, err := r.forTwins(frame, m, arrived); err != nil || !final {
 		return err
 	}
 	if m.Memory {

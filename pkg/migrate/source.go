@@ -59,7 +59,8 @@ type Source struct {
 	mem       precopy
 	post      bool                           // what changes in memory is left here, and goes when the container runs there
 	copying   atomic.Pointer[memoryProgress] // nil: no round of memory is under way
-	early     []File                         // images that were sent during the dump
+	twins     sourceTwins
+	early     []File // images that were sent during the dump
 	frozen    time.Time
 	hasty     atomic.Bool    // it stands still, and nobody has asked for a long freeze: the masters' deadline counts
 	way       headway        // with mu held

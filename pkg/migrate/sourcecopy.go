@@ -149,11 +149,23 @@ func (s *Source) count(sent rootcopy.Sent) {
 	s.stats.RootfsFiles += sent.Files
 }
 
-// switchOver freezes, dumps, ships, and votes.
+// switchOver freezes, dumps, ships, and votes. Dumps for twins may come first.
 func (s *Source) switchOver(ctx context.Context, a Assignment) error {
-	if err := s.arm(ctx, a); err != nil {
-		return err
+	for {
+		if err := s.arm(ctx, a); err != nil {
+			return err
+		}
+		if err := s.freezeAndVote(ctx, a); !errors.Is(err, errResumed) {
+			return err
+		}
+		if err := s.awaitTwins(ctx); err != nil {
+			return err
+		}
 	}
+}
+
+// freezeAndVote returns errResumed if the dump was one for twins.
+func (s *Source) freezeAndVote(ctx context.Context, a Assignment) error {
 	dir, err := makeImagesDir(s.cfg.ImagesDir, s.attempt.ID)
 	if err != nil {
 		return err
@@ -162,25 +174,37 @@ func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 	if err := s.cfg.WaitLease(ctx); err != nil {
 		return err
 	}
-	if err := s.append(ctx, stepFreezing, nil); err != nil {
-		return err
+	if !s.has(stepFreezing) {
+		if err := s.append(ctx, stepFreezing, nil); err != nil {
+			return err
+		}
 	}
+	purpose := s.nextDump(a.Migration)
 	s.hasty.Store(!longOrdered(a.Migration))
-	s.frozen = time.Now()
-	defer s.enforceDowntime(a.Migration.MaxDowntime)()
+	s.frozen, s.early = time.Now(), nil
+	inTime := s.enforceDowntime(a.Migration.MaxDowntime)
+	defer inTime()
 	if err := s.standStill(ctx); err != nil {
 		return err
 	}
 	if err := s.dump(ctx, dir); err != nil {
 		return markAudit(ctx, err)
 	}
-	digest, err := failpoint.Get(ctx, failpoint.SourceShip, func() (string, error) { return s.ship(ctx, dir) })
+	if purpose == vzpb.TransferDump_TRANSFER_DUMP_EARLY {
+		return s.shipEarly(ctx, dir, inTime)
+	}
+	digest, err := failpoint.Get(ctx, failpoint.SourceShip, func() (string, error) { return s.ship(ctx, dir, purpose) })
 	if err != nil {
 		return err
 	}
 	if s.live() {
 		if err := s.cfg.Engine.EndDump(ctx, s.attempt); err != nil {
 			return markAudit(ctx, err)
+		}
+	}
+	if purpose == vzpb.TransferDump_TRANSFER_DUMP_UPDATE {
+		if err := s.awaitFit(ctx); err != nil {
+			return err
 		}
 	}
 	// The target is restoring by now; the journal is not in its way.
@@ -328,7 +352,7 @@ func (s *Source) files() *fileSender {
 }
 
 // ship sends the images, the console's log and the manifest.
-func (s *Source) ship(ctx context.Context, dir string) (string, error) {
+func (s *Source) ship(ctx context.Context, dir string, purpose vzpb.TransferDump) (string, error) {
 	defer s.out.Guard(ctx)()
 	defer s.watch.begin(StageShip)()
 	out := s.files()
@@ -360,7 +384,8 @@ func (s *Source) ship(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := s.out.Frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_Manifest{Manifest: &vzpb.TransferManifest{Body: body}}}); err != nil {
+	manifest := &vzpb.TransferManifest{Body: body, Dump: purpose, AgeNs: int64(time.Since(s.frozen))}
+	if err := s.out.Frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_Manifest{Manifest: manifest}}); err != nil {
 		return "", fmt.Errorf("transfer: %w", err)
 	}
 	return digest, nil

@@ -29,11 +29,17 @@ const (
 	StageDestroy = "destroy"      // source, after Done
 )
 
+// Those of twins, before the last freeze.
+const (
+	stageEarly = "early-dump" // source: the container stands still for a dump that is not the last
+	stageTwins = "twins"      // target: they are made
+)
+
 // KnownStage tells whether stage is one of these.
 func KnownStage(stage string) bool {
 	switch stage {
 	case StagePrepare, StageCopy, StageArm, StageFill, StageFreeze, StageHalt, StageDump, StageFinal, StageShip, StageVerify, StageRestore, StageSync, StageCommit, StageRelease,
-		StageFetch, StageThaw, StageDestroy:
+		StageFetch, StageThaw, StageDestroy, stageEarly, stageTwins:
 		return true
 	}
 	return false
@@ -55,6 +61,14 @@ func (w *stopwatch) begin(stage string) (end func()) {
 		defer w.mu.Unlock()
 		w.list = append(w.list, cluster.StageTime{Stage: stage, Start: start, Duration: time.Since(start)})
 	})
+}
+
+// merge replaces the stages that have begun since start by one that ends now.
+func (w *stopwatch) merge(stage string, start time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.list = slices.DeleteFunc(w.list, func(s cluster.StageTime) bool { return !s.Start.Before(start) })
+	w.list = append(w.list, cluster.StageTime{Stage: stage, Start: start, Duration: time.Since(start)})
 }
 
 func (w *stopwatch) times() []cluster.StageTime {

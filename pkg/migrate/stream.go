@@ -21,6 +21,7 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 		if s.out.Broken() == nil {
 			return nil
 		}
+		s.twins.lose()
 		return s.out.Connect(ctx)
 	}
 	memory := uint64(0)
@@ -33,8 +34,11 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 	m := a.Migration
 	announced, released, armed := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	announce, release, arm := closer(announced), closer(released), closer(armed)
+	answers := s.twins.listen()
 	reply := func(r *vzpb.TransferReply) {
 		switch p := r.Part.(type) {
+		case *vzpb.TransferReply_Twins, *vzpb.TransferReply_Fit:
+			answers(r)
 		case *vzpb.TransferReply_Opened:
 			if !p.Opened.Arms {
 				arm() // it would never say so

@@ -66,6 +66,7 @@ type Target struct {
 	staged      chan *staging // the stream's end result, once
 	over        chan struct{} // closed when Run ends
 	serve       serving
+	twins       targetTwins
 	// Pages that come after the store.
 	late                   *fetching // nil: none do, or nobody has begun
 	lateTotal, lateMissing atomic.Uint64

@@ -78,6 +78,56 @@ func (TransferVersion) EnumDescriptor() ([]byte, []int) {
 	return file_transfer_proto_rawDescGZIP(), []int{0}
 }
 
+// TransferDump is what a manifest's images are for.
+type TransferDump int32
+
+const (
+	TransferDump_TRANSFER_DUMP_FINAL  TransferDump = 0 // the source votes for them
+	TransferDump_TRANSFER_DUMP_EARLY  TransferDump = 1 // the container runs again; answered by TransferTwins
+	TransferDump_TRANSFER_DUMP_UPDATE TransferDump = 2 // answered by TransferFit: FINAL if they fit, else EARLY
+)
+
+// Enum value maps for TransferDump.
+var (
+	TransferDump_name = map[int32]string{
+		0: "TRANSFER_DUMP_FINAL",
+		1: "TRANSFER_DUMP_EARLY",
+		2: "TRANSFER_DUMP_UPDATE",
+	}
+	TransferDump_value = map[string]int32{
+		"TRANSFER_DUMP_FINAL":  0,
+		"TRANSFER_DUMP_EARLY":  1,
+		"TRANSFER_DUMP_UPDATE": 2,
+	}
+)
+
+func (x TransferDump) Enum() *TransferDump {
+	p := new(TransferDump)
+	*p = x
+	return p
+}
+
+func (x TransferDump) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TransferDump) Descriptor() protoreflect.EnumDescriptor {
+	return file_transfer_proto_enumTypes[1].Descriptor()
+}
+
+func (TransferDump) Type() protoreflect.EnumType {
+	return &file_transfer_proto_enumTypes[1]
+}
+
+func (x TransferDump) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TransferDump.Descriptor instead.
+func (TransferDump) EnumDescriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{1}
+}
+
 type TransferFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -769,7 +819,9 @@ func (x *TransferWholeFile) GetContent() []byte {
 // The manifest's own digest (blake3 of its canonical bytes) goes with both votes.
 type TransferManifest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Body          []byte                 `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"` // JSON of migrate.Manifest
+	Body          []byte                 `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`                          // JSON of migrate.Manifest
+	Dump          TransferDump           `protobuf:"varint,2,opt,name=dump,proto3,enum=vz.v1.TransferDump" json:"dump,omitempty"` // others than FINAL only to a target that carries "twins"
+	AgeNs         int64                  `protobuf:"varint,3,opt,name=age_ns,json=ageNs,proto3" json:"age_ns,omitempty"`          // at most so long ago the container's clocks were read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -811,6 +863,118 @@ func (x *TransferManifest) GetBody() []byte {
 	return nil
 }
 
+func (x *TransferManifest) GetDump() TransferDump {
+	if x != nil {
+		return x.Dump
+	}
+	return TransferDump_TRANSFER_DUMP_FINAL
+}
+
+func (x *TransferManifest) GetAgeNs() int64 {
+	if x != nil {
+		return x.AgeNs
+	}
+	return 0
+}
+
+// TransferTwins says that the target is ready for the next dump.
+type TransferTwins struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Processes     uint32                 `protobuf:"varint,1,opt,name=processes,proto3" json:"processes,omitempty"` // that stand by; 0: none
+	Why           string                 `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`              // there are none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferTwins) Reset() {
+	*x = TransferTwins{}
+	mi := &file_transfer_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferTwins) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferTwins) ProtoMessage() {}
+
+func (x *TransferTwins) ProtoReflect() protoreflect.Message {
+	mi := &file_transfer_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferTwins.ProtoReflect.Descriptor instead.
+func (*TransferTwins) Descriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TransferTwins) GetProcesses() uint32 {
+	if x != nil {
+		return x.Processes
+	}
+	return 0
+}
+
+func (x *TransferTwins) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+// TransferFit says whether the twins can be brought up to date with a dump.
+type TransferFit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Why           string                 `protobuf:"bytes,1,opt,name=why,proto3" json:"why,omitempty"` // not; empty: they can
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferFit) Reset() {
+	*x = TransferFit{}
+	mi := &file_transfer_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferFit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferFit) ProtoMessage() {}
+
+func (x *TransferFit) ProtoReflect() protoreflect.Message {
+	mi := &file_transfer_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferFit.ProtoReflect.Descriptor instead.
+func (*TransferFit) Descriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *TransferFit) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
 type TransferReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -825,6 +989,8 @@ type TransferReply struct {
 	//	*TransferReply_Armed
 	//	*TransferReply_Announced
 	//	*TransferReply_Listing
+	//	*TransferReply_Twins
+	//	*TransferReply_Fit
 	Part          isTransferReply_Part `protobuf_oneof:"part"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -832,7 +998,7 @@ type TransferReply struct {
 
 func (x *TransferReply) Reset() {
 	*x = TransferReply{}
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +1010,7 @@ func (x *TransferReply) String() string {
 func (*TransferReply) ProtoMessage() {}
 
 func (x *TransferReply) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +1023,7 @@ func (x *TransferReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferReply.ProtoReflect.Descriptor instead.
 func (*TransferReply) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{9}
+	return file_transfer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TransferReply) GetPart() isTransferReply_Part {
@@ -957,6 +1123,24 @@ func (x *TransferReply) GetListing() *TreeListing {
 	return nil
 }
 
+func (x *TransferReply) GetTwins() *TransferTwins {
+	if x != nil {
+		if x, ok := x.Part.(*TransferReply_Twins); ok {
+			return x.Twins
+		}
+	}
+	return nil
+}
+
+func (x *TransferReply) GetFit() *TransferFit {
+	if x != nil {
+		if x, ok := x.Part.(*TransferReply_Fit); ok {
+			return x.Fit
+		}
+	}
+	return nil
+}
+
 type isTransferReply_Part interface {
 	isTransferReply_Part()
 }
@@ -1001,6 +1185,14 @@ type TransferReply_Listing struct {
 	Listing *TreeListing `protobuf:"bytes,11,opt,name=listing,proto3,oneof"` // before Opened, as often as needed
 }
 
+type TransferReply_Twins struct {
+	Twins *TransferTwins `protobuf:"bytes,12,opt,name=twins,proto3,oneof"`
+}
+
+type TransferReply_Fit struct {
+	Fit *TransferFit `protobuf:"bytes,13,opt,name=fit,proto3,oneof"`
+}
+
 func (*TransferReply_Opened) isTransferReply_Part() {}
 
 func (*TransferReply_RoundDone) isTransferReply_Part() {}
@@ -1021,6 +1213,10 @@ func (*TransferReply_Announced) isTransferReply_Part() {}
 
 func (*TransferReply_Listing) isTransferReply_Part() {}
 
+func (*TransferReply_Twins) isTransferReply_Part() {}
+
+func (*TransferReply_Fit) isTransferReply_Part() {}
+
 type TransferOpened struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       TransferVersion        `protobuf:"varint,1,opt,name=version,proto3,enum=vz.v1.TransferVersion" json:"version,omitempty"`
@@ -1039,7 +1235,7 @@ type TransferOpened struct {
 
 func (x *TransferOpened) Reset() {
 	*x = TransferOpened{}
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1247,7 @@ func (x *TransferOpened) String() string {
 func (*TransferOpened) ProtoMessage() {}
 
 func (x *TransferOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1260,7 @@ func (x *TransferOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferOpened.ProtoReflect.Descriptor instead.
 func (*TransferOpened) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{10}
+	return file_transfer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TransferOpened) GetVersion() TransferVersion {
@@ -1150,7 +1346,7 @@ type TransferKnown struct {
 
 func (x *TransferKnown) Reset() {
 	*x = TransferKnown{}
-	mi := &file_transfer_proto_msgTypes[11]
+	mi := &file_transfer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1358,7 @@ func (x *TransferKnown) String() string {
 func (*TransferKnown) ProtoMessage() {}
 
 func (x *TransferKnown) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[11]
+	mi := &file_transfer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1371,7 @@ func (x *TransferKnown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferKnown.ProtoReflect.Descriptor instead.
 func (*TransferKnown) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{11}
+	return file_transfer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TransferKnown) GetDigests() []byte {
@@ -1209,7 +1405,7 @@ type TransferRoundDone struct {
 
 func (x *TransferRoundDone) Reset() {
 	*x = TransferRoundDone{}
-	mi := &file_transfer_proto_msgTypes[12]
+	mi := &file_transfer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1417,7 @@ func (x *TransferRoundDone) String() string {
 func (*TransferRoundDone) ProtoMessage() {}
 
 func (x *TransferRoundDone) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[12]
+	mi := &file_transfer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1430,7 @@ func (x *TransferRoundDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRoundDone.ProtoReflect.Descriptor instead.
 func (*TransferRoundDone) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{12}
+	return file_transfer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TransferRoundDone) GetNumber() uint32 {
@@ -1260,7 +1456,7 @@ type TransferMemoryDone struct {
 
 func (x *TransferMemoryDone) Reset() {
 	*x = TransferMemoryDone{}
-	mi := &file_transfer_proto_msgTypes[13]
+	mi := &file_transfer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1468,7 @@ func (x *TransferMemoryDone) String() string {
 func (*TransferMemoryDone) ProtoMessage() {}
 
 func (x *TransferMemoryDone) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[13]
+	mi := &file_transfer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1481,7 @@ func (x *TransferMemoryDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferMemoryDone.ProtoReflect.Descriptor instead.
 func (*TransferMemoryDone) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{13}
+	return file_transfer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TransferMemoryDone) GetRound() uint32 {
@@ -1304,7 +1500,7 @@ type TransferArmed struct {
 
 func (x *TransferArmed) Reset() {
 	*x = TransferArmed{}
-	mi := &file_transfer_proto_msgTypes[14]
+	mi := &file_transfer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1512,7 @@ func (x *TransferArmed) String() string {
 func (*TransferArmed) ProtoMessage() {}
 
 func (x *TransferArmed) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[14]
+	mi := &file_transfer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1525,7 @@ func (x *TransferArmed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferArmed.ProtoReflect.Descriptor instead.
 func (*TransferArmed) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{14}
+	return file_transfer_proto_rawDescGZIP(), []int{16}
 }
 
 type TransferHeld struct {
@@ -1341,7 +1537,7 @@ type TransferHeld struct {
 
 func (x *TransferHeld) Reset() {
 	*x = TransferHeld{}
-	mi := &file_transfer_proto_msgTypes[15]
+	mi := &file_transfer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1549,7 @@ func (x *TransferHeld) String() string {
 func (*TransferHeld) ProtoMessage() {}
 
 func (x *TransferHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[15]
+	mi := &file_transfer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1562,7 @@ func (x *TransferHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferHeld.ProtoReflect.Descriptor instead.
 func (*TransferHeld) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{15}
+	return file_transfer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TransferHeld) GetDigest() string {
@@ -1386,7 +1582,7 @@ type TransferFailed struct {
 
 func (x *TransferFailed) Reset() {
 	*x = TransferFailed{}
-	mi := &file_transfer_proto_msgTypes[16]
+	mi := &file_transfer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1594,7 @@ func (x *TransferFailed) String() string {
 func (*TransferFailed) ProtoMessage() {}
 
 func (x *TransferFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[16]
+	mi := &file_transfer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1607,7 @@ func (x *TransferFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferFailed.ProtoReflect.Descriptor instead.
 func (*TransferFailed) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{16}
+	return file_transfer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TransferFailed) GetReason() string {
@@ -1437,7 +1633,7 @@ type TransferAnnounced struct {
 
 func (x *TransferAnnounced) Reset() {
 	*x = TransferAnnounced{}
-	mi := &file_transfer_proto_msgTypes[17]
+	mi := &file_transfer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1645,7 @@ func (x *TransferAnnounced) String() string {
 func (*TransferAnnounced) ProtoMessage() {}
 
 func (x *TransferAnnounced) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[17]
+	mi := &file_transfer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1658,7 @@ func (x *TransferAnnounced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferAnnounced.ProtoReflect.Descriptor instead.
 func (*TransferAnnounced) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{17}
+	return file_transfer_proto_rawDescGZIP(), []int{19}
 }
 
 // TransferReleased: the container runs on the target.
@@ -1474,7 +1670,7 @@ type TransferReleased struct {
 
 func (x *TransferReleased) Reset() {
 	*x = TransferReleased{}
-	mi := &file_transfer_proto_msgTypes[18]
+	mi := &file_transfer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1682,7 @@ func (x *TransferReleased) String() string {
 func (*TransferReleased) ProtoMessage() {}
 
 func (x *TransferReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[18]
+	mi := &file_transfer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1695,7 @@ func (x *TransferReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferReleased.ProtoReflect.Descriptor instead.
 func (*TransferReleased) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{18}
+	return file_transfer_proto_rawDescGZIP(), []int{20}
 }
 
 var File_transfer_proto protoreflect.FileDescriptor
@@ -1559,9 +1755,16 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05files\x18\x01 \x03(\v2\x18.vz.v1.TransferWholeFileR\x05files\"V\n" +
 	"\x11TransferWholeFile\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.vz.v1.TransferFileR\x04file\x12\x18\n" +
-	"\acontent\x18\x02 \x01(\fR\acontent\"&\n" +
+	"\acontent\x18\x02 \x01(\fR\acontent\"f\n" +
 	"\x10TransferManifest\x12\x12\n" +
-	"\x04body\x18\x01 \x01(\fR\x04body\"\xa0\x04\n" +
+	"\x04body\x18\x01 \x01(\fR\x04body\x12'\n" +
+	"\x04dump\x18\x02 \x01(\x0e2\x13.vz.v1.TransferDumpR\x04dump\x12\x15\n" +
+	"\x06age_ns\x18\x03 \x01(\x03R\x05ageNs\"?\n" +
+	"\rTransferTwins\x12\x1c\n" +
+	"\tprocesses\x18\x01 \x01(\rR\tprocesses\x12\x10\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\"\x1f\n" +
+	"\vTransferFit\x12\x10\n" +
+	"\x03why\x18\x01 \x01(\tR\x03why\"\xf6\x04\n" +
 	"\rTransferReply\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x15.vz.v1.TransferOpenedH\x00R\x06opened\x129\n" +
 	"\n" +
@@ -1575,7 +1778,9 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05armed\x18\t \x01(\v2\x14.vz.v1.TransferArmedH\x00R\x05armed\x128\n" +
 	"\tannounced\x18\n" +
 	" \x01(\v2\x18.vz.v1.TransferAnnouncedH\x00R\tannounced\x12.\n" +
-	"\alisting\x18\v \x01(\v2\x12.vz.v1.TreeListingH\x00R\alistingB\x06\n" +
+	"\alisting\x18\v \x01(\v2\x12.vz.v1.TreeListingH\x00R\alisting\x12,\n" +
+	"\x05twins\x18\f \x01(\v2\x14.vz.v1.TransferTwinsH\x00R\x05twins\x12&\n" +
+	"\x03fit\x18\r \x01(\v2\x12.vz.v1.TransferFitH\x00R\x03fitB\x06\n" +
 	"\x04partJ\x04\b\x06\x10\a\"\xb7\x02\n" +
 	"\x0eTransferOpened\x120\n" +
 	"\aversion\x18\x01 \x01(\x0e2\x16.vz.v1.TransferVersionR\aversion\x12\x18\n" +
@@ -1610,7 +1815,11 @@ const file_transfer_proto_rawDesc = "" +
 	"\x10TransferReleased*Q\n" +
 	"\x0fTransferVersion\x12 \n" +
 	"\x1cTRANSFER_VERSION_UNSPECIFIED\x10\x00\x12\x16\n" +
-	"\x12TRANSFER_VERSION_2\x10\x02\"\x04\b\x01\x10\x01B+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
+	"\x12TRANSFER_VERSION_2\x10\x02\"\x04\b\x01\x10\x01*Z\n" +
+	"\fTransferDump\x12\x17\n" +
+	"\x13TRANSFER_DUMP_FINAL\x10\x00\x12\x17\n" +
+	"\x13TRANSFER_DUMP_EARLY\x10\x01\x12\x18\n" +
+	"\x14TRANSFER_DUMP_UPDATE\x10\x02B+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
 
 var (
 	file_transfer_proto_rawDescOnce sync.Once
@@ -1624,64 +1833,70 @@ func file_transfer_proto_rawDescGZIP() []byte {
 	return file_transfer_proto_rawDescData
 }
 
-var file_transfer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_transfer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_transfer_proto_goTypes = []any{
 	(TransferVersion)(0),       // 0: vz.v1.TransferVersion
-	(*TransferFrame)(nil),      // 1: vz.v1.TransferFrame
-	(*TransferOpen)(nil),       // 2: vz.v1.TransferOpen
-	(*TransferRound)(nil),      // 3: vz.v1.TransferRound
-	(*TransferData)(nil),       // 4: vz.v1.TransferData
-	(*TransferRoundEnd)(nil),   // 5: vz.v1.TransferRoundEnd
-	(*TransferFile)(nil),       // 6: vz.v1.TransferFile
-	(*TransferFiles)(nil),      // 7: vz.v1.TransferFiles
-	(*TransferWholeFile)(nil),  // 8: vz.v1.TransferWholeFile
-	(*TransferManifest)(nil),   // 9: vz.v1.TransferManifest
-	(*TransferReply)(nil),      // 10: vz.v1.TransferReply
-	(*TransferOpened)(nil),     // 11: vz.v1.TransferOpened
-	(*TransferKnown)(nil),      // 12: vz.v1.TransferKnown
-	(*TransferRoundDone)(nil),  // 13: vz.v1.TransferRoundDone
-	(*TransferMemoryDone)(nil), // 14: vz.v1.TransferMemoryDone
-	(*TransferArmed)(nil),      // 15: vz.v1.TransferArmed
-	(*TransferHeld)(nil),       // 16: vz.v1.TransferHeld
-	(*TransferFailed)(nil),     // 17: vz.v1.TransferFailed
-	(*TransferAnnounced)(nil),  // 18: vz.v1.TransferAnnounced
-	(*TransferReleased)(nil),   // 19: vz.v1.TransferReleased
-	(*TreeBatch)(nil),          // 20: vz.v1.TreeBatch
-	(*MemoryBatch)(nil),        // 21: vz.v1.MemoryBatch
-	(*MemoryRoundEnd)(nil),     // 22: vz.v1.MemoryRoundEnd
-	(*TreeListing)(nil),        // 23: vz.v1.TreeListing
+	(TransferDump)(0),          // 1: vz.v1.TransferDump
+	(*TransferFrame)(nil),      // 2: vz.v1.TransferFrame
+	(*TransferOpen)(nil),       // 3: vz.v1.TransferOpen
+	(*TransferRound)(nil),      // 4: vz.v1.TransferRound
+	(*TransferData)(nil),       // 5: vz.v1.TransferData
+	(*TransferRoundEnd)(nil),   // 6: vz.v1.TransferRoundEnd
+	(*TransferFile)(nil),       // 7: vz.v1.TransferFile
+	(*TransferFiles)(nil),      // 8: vz.v1.TransferFiles
+	(*TransferWholeFile)(nil),  // 9: vz.v1.TransferWholeFile
+	(*TransferManifest)(nil),   // 10: vz.v1.TransferManifest
+	(*TransferTwins)(nil),      // 11: vz.v1.TransferTwins
+	(*TransferFit)(nil),        // 12: vz.v1.TransferFit
+	(*TransferReply)(nil),      // 13: vz.v1.TransferReply
+	(*TransferOpened)(nil),     // 14: vz.v1.TransferOpened
+	(*TransferKnown)(nil),      // 15: vz.v1.TransferKnown
+	(*TransferRoundDone)(nil),  // 16: vz.v1.TransferRoundDone
+	(*TransferMemoryDone)(nil), // 17: vz.v1.TransferMemoryDone
+	(*TransferArmed)(nil),      // 18: vz.v1.TransferArmed
+	(*TransferHeld)(nil),       // 19: vz.v1.TransferHeld
+	(*TransferFailed)(nil),     // 20: vz.v1.TransferFailed
+	(*TransferAnnounced)(nil),  // 21: vz.v1.TransferAnnounced
+	(*TransferReleased)(nil),   // 22: vz.v1.TransferReleased
+	(*TreeBatch)(nil),          // 23: vz.v1.TreeBatch
+	(*MemoryBatch)(nil),        // 24: vz.v1.MemoryBatch
+	(*MemoryRoundEnd)(nil),     // 25: vz.v1.MemoryRoundEnd
+	(*TreeListing)(nil),        // 26: vz.v1.TreeListing
 }
 var file_transfer_proto_depIdxs = []int32{
-	2,  // 0: vz.v1.TransferFrame.open:type_name -> vz.v1.TransferOpen
-	3,  // 1: vz.v1.TransferFrame.round:type_name -> vz.v1.TransferRound
-	4,  // 2: vz.v1.TransferFrame.data:type_name -> vz.v1.TransferData
-	5,  // 3: vz.v1.TransferFrame.round_end:type_name -> vz.v1.TransferRoundEnd
-	6,  // 4: vz.v1.TransferFrame.file:type_name -> vz.v1.TransferFile
-	9,  // 5: vz.v1.TransferFrame.manifest:type_name -> vz.v1.TransferManifest
-	20, // 6: vz.v1.TransferFrame.batch:type_name -> vz.v1.TreeBatch
-	21, // 7: vz.v1.TransferFrame.memory:type_name -> vz.v1.MemoryBatch
-	22, // 8: vz.v1.TransferFrame.memory_end:type_name -> vz.v1.MemoryRoundEnd
-	7,  // 9: vz.v1.TransferFrame.files:type_name -> vz.v1.TransferFiles
+	3,  // 0: vz.v1.TransferFrame.open:type_name -> vz.v1.TransferOpen
+	4,  // 1: vz.v1.TransferFrame.round:type_name -> vz.v1.TransferRound
+	5,  // 2: vz.v1.TransferFrame.data:type_name -> vz.v1.TransferData
+	6,  // 3: vz.v1.TransferFrame.round_end:type_name -> vz.v1.TransferRoundEnd
+	7,  // 4: vz.v1.TransferFrame.file:type_name -> vz.v1.TransferFile
+	10, // 5: vz.v1.TransferFrame.manifest:type_name -> vz.v1.TransferManifest
+	23, // 6: vz.v1.TransferFrame.batch:type_name -> vz.v1.TreeBatch
+	24, // 7: vz.v1.TransferFrame.memory:type_name -> vz.v1.MemoryBatch
+	25, // 8: vz.v1.TransferFrame.memory_end:type_name -> vz.v1.MemoryRoundEnd
+	8,  // 9: vz.v1.TransferFrame.files:type_name -> vz.v1.TransferFiles
 	0,  // 10: vz.v1.TransferOpen.versions:type_name -> vz.v1.TransferVersion
-	8,  // 11: vz.v1.TransferFiles.files:type_name -> vz.v1.TransferWholeFile
-	6,  // 12: vz.v1.TransferWholeFile.file:type_name -> vz.v1.TransferFile
-	11, // 13: vz.v1.TransferReply.opened:type_name -> vz.v1.TransferOpened
-	13, // 14: vz.v1.TransferReply.round_done:type_name -> vz.v1.TransferRoundDone
-	16, // 15: vz.v1.TransferReply.held:type_name -> vz.v1.TransferHeld
-	17, // 16: vz.v1.TransferReply.failed:type_name -> vz.v1.TransferFailed
-	19, // 17: vz.v1.TransferReply.released:type_name -> vz.v1.TransferReleased
-	12, // 18: vz.v1.TransferReply.known:type_name -> vz.v1.TransferKnown
-	14, // 19: vz.v1.TransferReply.memory_done:type_name -> vz.v1.TransferMemoryDone
-	15, // 20: vz.v1.TransferReply.armed:type_name -> vz.v1.TransferArmed
-	18, // 21: vz.v1.TransferReply.announced:type_name -> vz.v1.TransferAnnounced
-	23, // 22: vz.v1.TransferReply.listing:type_name -> vz.v1.TreeListing
-	0,  // 23: vz.v1.TransferOpened.version:type_name -> vz.v1.TransferVersion
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	9,  // 11: vz.v1.TransferFiles.files:type_name -> vz.v1.TransferWholeFile
+	7,  // 12: vz.v1.TransferWholeFile.file:type_name -> vz.v1.TransferFile
+	1,  // 13: vz.v1.TransferManifest.dump:type_name -> vz.v1.TransferDump
+	14, // 14: vz.v1.TransferReply.opened:type_name -> vz.v1.TransferOpened
+	16, // 15: vz.v1.TransferReply.round_done:type_name -> vz.v1.TransferRoundDone
+	19, // 16: vz.v1.TransferReply.held:type_name -> vz.v1.TransferHeld
+	20, // 17: vz.v1.TransferReply.failed:type_name -> vz.v1.TransferFailed
+	22, // 18: vz.v1.TransferReply.released:type_name -> vz.v1.TransferReleased
+	15, // 19: vz.v1.TransferReply.known:type_name -> vz.v1.TransferKnown
+	17, // 20: vz.v1.TransferReply.memory_done:type_name -> vz.v1.TransferMemoryDone
+	18, // 21: vz.v1.TransferReply.armed:type_name -> vz.v1.TransferArmed
+	21, // 22: vz.v1.TransferReply.announced:type_name -> vz.v1.TransferAnnounced
+	26, // 23: vz.v1.TransferReply.listing:type_name -> vz.v1.TreeListing
+	11, // 24: vz.v1.TransferReply.twins:type_name -> vz.v1.TransferTwins
+	12, // 25: vz.v1.TransferReply.fit:type_name -> vz.v1.TransferFit
+	0,  // 26: vz.v1.TransferOpened.version:type_name -> vz.v1.TransferVersion
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_transfer_proto_init() }
@@ -1703,7 +1918,7 @@ func file_transfer_proto_init() {
 		(*TransferFrame_MemoryEnd)(nil),
 		(*TransferFrame_Files)(nil),
 	}
-	file_transfer_proto_msgTypes[9].OneofWrappers = []any{
+	file_transfer_proto_msgTypes[11].OneofWrappers = []any{
 		(*TransferReply_Opened)(nil),
 		(*TransferReply_RoundDone)(nil),
 		(*TransferReply_Held)(nil),
@@ -1714,14 +1929,16 @@ func file_transfer_proto_init() {
 		(*TransferReply_Armed)(nil),
 		(*TransferReply_Announced)(nil),
 		(*TransferReply_Listing)(nil),
+		(*TransferReply_Twins)(nil),
+		(*TransferReply_Fit)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transfer_proto_rawDesc), len(file_transfer_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   19,
+			NumEnums:      2,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

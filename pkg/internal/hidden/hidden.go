@@ -1,4 +1,4 @@
-// Package hidden lets a released struct carry an error's code between our packages, and adds nothing to its exported names.
+// Package hidden lets a released struct carry more between our packages, and adds nothing to its exported names.
 package hidden
 
 // Code is embedded under an unexported alias.

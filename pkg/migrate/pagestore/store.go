@@ -14,6 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 )
 
@@ -46,6 +47,8 @@ type Store struct {
 	name     string // as memory.Run has it
 	puts     uint64 // see SegmentVersion
 	listed   map[uint64]memory.Segment
+
+	extension
 }
 
 type slot struct {
@@ -95,6 +98,7 @@ func create(path string, limit uint32, room *atomic.Int64) (*Store, error) {
 		return nil, fmt.Errorf("page store: %w", err)
 	}
 	s := &Store{path: path, f: f, limit: limit, room: room, spaces: map[memory.Space]leaves{}, segments: map[uint64]*Store{}}
+	s.extension = hidden.Extend(unsealer{s})
 	size := int64(limit) * pageSize
 	err = f.Truncate(size)
 	if err == nil && size > 0 {

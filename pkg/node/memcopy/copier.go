@@ -83,6 +83,7 @@ func (c *Copier) Close() {
 // Copy implements [memory.Source].
 func (c *Copier) Copy(ctx context.Context, r *memory.Round) (memory.Sent, error) {
 	c.read, c.confirmed = false, false
+	c.forgetLast()
 	var work []piece
 	dumped := uint64(0)
 	pids, err := c.pids()

@@ -1,5 +1,7 @@
 package memcopy
 
+import "github.com/vzcluster/vzcluster/pkg/migrate/memory"
+
 // leafPages is how many neighbouring pages share an entry of the map. With an entry for each page, every lookup would miss the processor's cache.
 const leafPages = 64
 
@@ -50,4 +52,17 @@ func (t *pageHashes) merge(from pageHashes) {
 			}
 		}
 	}
+}
+
+// pages are those that have one.
+func (t *pageHashes) pages() *memory.Pages {
+	all := &memory.Pages{}
+	for number, leaf := range t.leaves {
+		for i, hash := range leaf {
+			if hash != 0 {
+				all.Add(number*leafPages+uint64(i), 1)
+			}
+		}
+	}
+	return all
 }

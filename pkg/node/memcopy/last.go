@@ -1,6 +1,7 @@
 package memcopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ type last struct {
 	hidden map[memory.Space]*memory.Pages // what CRIU was not shown
 	first  []piece                        // read before CRIU goes on, which may yet inject code there
 
+	taken map[memory.Space]*memory.Pages // what Take has sent
+
 	begun chan struct{} // closed when all of that was sent, or sendErr says why not
 	// Read when begun is closed:
 	sendErr error
@@ -41,7 +44,8 @@ type last struct {
 // [Copier.Copy] is sent beside it. What that and the earlier rounds bring is hidden from v.
 func (c *Copier) Begin(ctx context.Context, r *memory.Round, v Viewer) {
 	l := &last{ctx: ctx, w: &worker{c: c, r: r, buf: wire.Buffer(memory.BatchPages * memory.PageSize)}, looked: make(chan struct{}),
-		begun: make(chan struct{}), hidden: map[memory.Space]*memory.Pages{}}
+		begun: make(chan struct{}), hidden: map[memory.Space]*memory.Pages{}, taken: map[memory.Space]*memory.Pages{}}
+	c.forgetLast()
 	c.last = l
 	c.endReleasing()
 	go func() {
@@ -261,11 +265,36 @@ func (l *last) take(id memory.Space, s *space, first uint64, n int, content *cri
 		if s.hashes.has(page, xxh3.HashSeed(p, l.w.c.seed)) {
 			continue
 		}
+		if l.taken[id] == nil {
+			l.taken[id] = &memory.Pages{}
+		}
+		l.taken[id].Add(page, 1)
 		if err := l.w.add(l.ctx, id, page, p); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// forgetLast is for a container that runs again after a dump. The target may or may not have what was sent beside that, so none of it counts as known.
+func (c *Copier) forgetLast() {
+	if c.last == nil {
+		return
+	}
+	<-c.last.begun
+	for id, s := range c.spaces {
+		for _, sent := range []*memory.Pages{&s.sent, s.sentHashes.pages(), cmp.Or(c.last.taken[id], &memory.Pages{})} {
+			for first, n := range sent.Except(memory.PagesOf(sent.Except(&s.same))) {
+				s.todo.Add(first, n)
+			}
+			for first, n := range sent.Runs() {
+				s.same.Remove(first, n)
+				s.hashes.remove(first, n)
+			}
+		}
+	}
+	c.begin()
+	c.last, c.confirmed = nil, false
 }
 
 // End sends what is left, when the dump is complete. The target then has every page that the dump has named.

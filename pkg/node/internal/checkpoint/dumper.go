@@ -57,10 +57,15 @@ func (e *Engine) Dumper(id string, c cluster.Container, log *slog.Logger) *Dumpe
 
 // Abandon lets go of everything without touching the container.
 func (s *Dumper) Abandon() {
-	s.growth.stop()
-	s.endDump()
+	s.disarm()
 	s.sleepers.Close()
 	s.sleepers = nil
+}
+
+// disarm lets go of what belongs to one dump.
+func (s *Dumper) disarm() {
+	s.growth.stop()
+	s.endDump()
 	s.carry.Close()
 	s.carry = nil
 	if s.holder != nil {
@@ -254,6 +259,13 @@ func (s *Dumper) ReadMemory() (func(id, first uint64, buf []byte) error, error) 
 
 // Thaw has the tasks run again, with their network and the frames that were held. The caller has the container's lock.
 func (s *Dumper) Thaw(ctx context.Context) error {
+	defer s.endAhead(ctx)
+	defer s.Abandon()
+	return s.Resume(ctx)
+}
+
+// Resume is Thaw for a container that is to be dumped again: its sleepers are kept.
+func (s *Dumper) Resume(ctx context.Context) error {
 	ctid := s.c.CTID
 	b, err := s.boxes.Box(s.c, sandbox.Running)
 	if err != nil {
@@ -268,11 +280,10 @@ func (s *Dumper) Thaw(ctx context.Context) error {
 	fr.DropFrozen() // a former agent's
 	// Whatever still has a hold on the tasks goes first; then the way for frames is open before anybody can send.
 	errs := []error{s.endWork(ctx, s.id, roleSource)}
-	defer s.endAhead(ctx)
 	if _, st, _, err := s.boxes.Running(ctid); err == nil && st == libcontainer.Stopped {
 		// It was killed meanwhile, or died of a killed dump: an ordinary end of a container, which the agent sees by itself.
 		s.log.Warn("nothing is left to thaw")
-		s.Abandon()
+		s.disarm()
 		return errors.Join(errs...)
 	}
 	errs = append(errs, s.mend())
@@ -300,7 +311,7 @@ func (s *Dumper) Thaw(ctx context.Context) error {
 		errs = append(errs, err)
 		s.log.Debug("frames put back", "held", held, "dropped", dropped)
 	}
-	s.Abandon()
+	s.disarm()
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("thaw %s: %w", ctid, err)
 	}

@@ -129,4 +129,7 @@ func (c Config) LogDir() string { return filepath.Join(c.DataDir, "log") }
 const DefaultResticDir = "/etc/vzcluster/restic"
 
 // DumpsAhead tells whether a pre-copy from this host dumps sleeping processes before the freeze.
-func DumpsAhead() bool { return os.Getenv("VZCLUSTER_DUMP_AHEAD") == "1" }
+func DumpsAhead() bool { return os.Getenv("VZCLUSTER_DUMP_AHEAD") == "1" || MakesTwins() }
+
+// MakesTwins tells whether a pre-copy from this host has the target restore the processes before the last freeze.
+func MakesTwins() bool { return os.Getenv("VZCLUSTER_STANDBY") == "1" }

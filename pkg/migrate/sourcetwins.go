@@ -1,0 +1,157 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// The source's side of a stand-by restore. It votes only for a dump that the target has not turned down, so it may thaw after any other (R3).
+//
+//	early dump, thaw -> the target makes twins -> rounds -> dump -> they fit: vote
+//	                              ^------------------------------- they do not: thaw; in the end a dump without twins
+
+// Steps for tests of faults.
+const (
+	stepResume failpoint.Step = "source.resume"
+	stepFit    failpoint.Step = "source.fit"
+)
+
+// resumer is an optional interface of a [memory.Source], whose engine can dump the container more than once.
+type resumer interface {
+	// Twins tells why the container can have none.
+	Twins() error
+	// Resume thaws it after EndDump. Arm follows.
+	Resume(ctx context.Context) error
+}
+
+type sourceTwins struct {
+	answers chan *vzpb.TransferReply
+	asked   bool // an early dump was made, or will not be
+	stand   int  // how many
+	why     string
+}
+
+// errResumed ends a freeze after which the container runs here again.
+var errResumed = errors.New("resumed")
+
+// listen returns a function that takes the target's answers.
+func (t *sourceTwins) listen() func(*vzpb.TransferReply) {
+	answers := make(chan *vzpb.TransferReply, 2)
+	t.answers = answers
+	return func(r *vzpb.TransferReply) {
+		select {
+		case answers <- r:
+		default: // nobody asked for so many
+		}
+	}
+}
+
+// lose is for a broken connection: with the next one the target discards its twins.
+func (t *sourceTwins) lose() {
+	if t.stand > 0 {
+		t.stand, t.why = 0, "the connection to the target was lost"
+	}
+}
+
+// nextDump tells what the coming freeze is for.
+func (s *Source) nextDump(m cluster.Migration) vzpb.TransferDump {
+	t := &s.twins
+	if !t.asked {
+		t.asked = true
+		err := s.mayHaveTwins(m)
+		if err == nil {
+			return vzpb.TransferDump_TRANSFER_DUMP_EARLY
+		}
+		t.why = err.Error()
+	}
+	if t.stand > 0 && (s.mem.source == nil || s.post) {
+		t.stand, t.why = 0, "its memory does not go ahead"
+	}
+	if t.stand > 0 {
+		return vzpb.TransferDump_TRANSFER_DUMP_UPDATE
+	}
+	s.log.Info("no twins", "why", t.why)
+	return vzpb.TransferDump_TRANSFER_DUMP_FINAL
+}
+
+func (s *Source) mayHaveTwins(cluster.Migration) error {
+	r, ok := s.mem.source.(resumer)
+	switch {
+	case !ok || s.post:
+		return errors.New("its memory does not go ahead")
+	case s.attempt.Standby:
+		return errors.New("its files update a replica")
+	}
+	return r.Twins()
+}
+
+// shipEarly lets the container run before its images leave. inTime ends the watch on its downtime.
+func (s *Source) shipEarly(ctx context.Context, dir string, inTime func() bool) error {
+	if err := s.cfg.Engine.EndDump(ctx, s.attempt); err != nil {
+		return markAudit(ctx, err)
+	}
+	if err := s.resume(ctx); !errors.Is(err, errResumed) {
+		return err
+	}
+	inTime()
+	if _, err := s.ship(ctx, dir, vzpb.TransferDump_TRANSFER_DUMP_EARLY); err != nil && s.out.Broken() == nil {
+		return err
+	}
+	return errResumed
+}
+
+// awaitFit returns nil if the twins can take the dump.
+func (s *Source) awaitFit(ctx context.Context) error {
+	answer, err := failpoint.Get(ctx, stepFit, func() (*vzpb.TransferReply, error) { return s.answer(ctx) })
+	if err != nil {
+		return fmt.Errorf("transfer: %w", err)
+	}
+	fit := answer.GetFit()
+	if fit == nil {
+		return errors.New("the target has not said whether its twins fit")
+	}
+	if fit.Why == "" {
+		return nil
+	}
+	s.log.Info("twins do not fit", "why", fit.Why)
+	s.twins.why = fit.Why
+	return s.resume(ctx)
+}
+
+func (s *Source) resume(ctx context.Context) error {
+	if err := failpoint.Do(ctx, stepResume, func() error { return s.mem.source.(resumer).Resume(ctx) }); err != nil {
+		return err
+	}
+	s.hasty.Store(false)
+	s.watch.merge(stageEarly, s.frozen)
+	s.log.Info("the container runs again", "paused", time.Since(s.frozen))
+	return errResumed
+}
+
+func (s *Source) answer(ctx context.Context) (*vzpb.TransferReply, error) {
+	select {
+	case r := <-s.twins.answers:
+		return r, nil
+	case <-s.out.Ended():
+		return nil, s.out.Broken()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// awaitTwins waits until the target is ready for the next dump. The container runs.
+func (s *Source) awaitTwins(ctx context.Context) error {
+	answer, err := s.answer(ctx)
+	if s.twins.stand = int(answer.GetTwins().GetProcesses()); err != nil { // the next round connects anew
+		s.twins.why = "the connection to the target was lost"
+	} else if why := answer.GetTwins().GetWhy(); why != "" {
+		s.twins.why = why
+	}
+	return ctx.Err()
+}

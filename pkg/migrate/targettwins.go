@@ -1,0 +1,167 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
+	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// Steps for tests of faults.
+const (
+	stepTwins   failpoint.Step = "target.twins"
+	stepCompare failpoint.Step = "target.compare"
+)
+
+// twinKeeper is an optional extension of a target's engine. Twins are processes that are restored from an early dump, and held (R2).
+// The engine's Restore brings them up to date if they were found to fit, and else discards them.
+type twinKeeper interface {
+	// MakeTwins follows Prepare, and takes dir over. The store is sealed; taken is no later than the reading of the clocks in dir.
+	// After an error Prepare has to be repeated.
+	MakeTwins(ctx context.Context, a Attempt, dir string, memory *pagestore.Store, taken time.Time) (processes int, err error)
+	// FollowMemory gives them the pages that have come.
+	FollowMemory(a Attempt)
+	// CompareTwins tells why they cannot become what dir describes.
+	CompareTwins(a Attempt, dir string) error
+	// DiscardTwins kills them. Prepare has to be repeated.
+	DiscardTwins(a Attempt) error
+}
+
+type targetTwins struct {
+	stand atomic.Bool
+	made  int // how often
+}
+
+const (
+	// twinTries is how often twins are made in one attempt.
+	twinTries = 3
+	// twinsLimit is how long that may take. It must be less than stallLimit.
+	twinsLimit = 25 * time.Second
+)
+
+// forTwins takes a verified dump, and tells whether it is the last one.
+func (r *receiving) forTwins(frame *vzpb.TransferManifest, m *Manifest, arrived time.Time) (final bool, err error) {
+	t := r.t
+	if frame.Dump == vzpb.TransferDump_TRANSFER_DUMP_FINAL {
+		return true, r.withoutTwins()
+	}
+	keeper, ok := optional[twinKeeper](t.cfg.Engine)
+	if !ok || !m.Memory {
+		return false, errors.New("a dump for twins, which cannot be made here")
+	}
+	if frame.Dump == vzpb.TransferDump_TRANSFER_DUMP_UPDATE {
+		fit := &vzpb.TransferFit{}
+		if err := failpoint.Do(r.ctx, stepCompare, func() error { return r.compare(keeper) }); err != nil {
+			fit.Why = err.Error()
+		}
+		if err := r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Fit{Fit: fit}}); err != nil || fit.Why == "" {
+			return true, err
+		}
+	}
+	answer, err := r.standBy(keeper, arrived.Add(-time.Duration(max(frame.AgeNs, 0))))
+	if err != nil {
+		return false, err
+	}
+	return false, r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Twins{Twins: answer}})
+}
+
+func (r *receiving) compare(keeper twinKeeper) error {
+	if !r.t.twins.stand.Load() {
+		return errors.New("the target has none")
+	}
+	if err := r.tree.CheckInodes(); err != nil {
+		return err
+	}
+	return keeper.CompareTwins(r.t.attempt, r.t.images())
+}
+
+// withoutTwins discards them, and has the files take the inode numbers that they have kept in use.
+func (r *receiving) withoutTwins() error {
+	if !r.t.twins.stand.Load() {
+		return nil
+	}
+	if err := r.t.discardTwins(r.ctx); err != nil || r.final == nil {
+		return err
+	}
+	if err := r.tree.EndRound(r.ctx, r.final); err != nil {
+		return err
+	}
+	return r.tree.CheckInodes()
+}
+
+// discardTwins leaves the target as ready for a restore as it was before them.
+func (t *Target) discardTwins(ctx context.Context) error {
+	if !t.twins.stand.Swap(false) {
+		return nil
+	}
+	keeper, _ := optional[twinKeeper](t.cfg.Engine)
+	if err := keeper.DiscardTwins(t.attempt); err != nil {
+		return err
+	}
+	return t.prepareAgain(ctx)
+}
+
+func (t *Target) prepareAgain(ctx context.Context) error {
+	if err := t.cfg.Engine.Prepare(ctx, t.attempt, t.memory.coming()); err != nil {
+		return fmt.Errorf("prepare: %w", err)
+	}
+	t.expect(ctx)
+	return t.fill(ctx)
+}
+
+// standBy makes twins from the dump that has come, in the place of former ones. An error ends the attempt.
+func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferTwins, error) {
+	t, answer := r.t, &vzpb.TransferTwins{}
+	defer t.watch.begin(stageTwins)()
+	select {
+	case <-t.armed:
+	case <-r.ctx.Done():
+		return nil, r.ctx.Err()
+	}
+	if t.twins.made++; t.twins.made > twinTries || t.memory.coming().LowMemory() {
+		if t.twins.made == 1 {
+			answer.Why = "the target has no room for two copies of its memory"
+		}
+		return answer, errors.Join(r.expectImages(), r.withoutTwins())
+	}
+	if err := r.withoutTwins(); err != nil {
+		return nil, err
+	}
+	store, err := t.memory.seal()
+	if err != nil {
+		return nil, err
+	}
+	limit, cancel := context.WithTimeout(r.ctx, twinsLimit)
+	defer cancel()
+	made, failed := failpoint.Get(limit, stepTwins, func() (int, error) { return keeper.MakeTwins(limit, t.attempt, t.images(), store, taken) })
+	if failed != nil {
+		if err := keeper.DiscardTwins(t.attempt); err != nil { // nobody may read the store any more
+			return nil, err
+		}
+	}
+	unsealer, _ := hidden.ExtensionOf[interface{ Unseal() error }](store)
+	if err := errors.Join(unsealer.Unseal(), r.expectImages()); err != nil {
+		return nil, err
+	}
+	if t.twins.stand.Store(failed == nil); failed != nil {
+		t.log.Info("no twins are made", "why", failed)
+		answer.Why = failed.Error()
+		return answer, t.prepareAgain(r.ctx)
+	}
+	answer.Processes = uint32(made)
+	return answer, nil
+}
+
+// followMemory comes after a round for which the container has run.
+func (t *Target) followMemory() {
+	if t.twins.stand.Load() {
+		keeper, _ := optional[twinKeeper](t.cfg.Engine)
+		keeper.FollowMemory(t.attempt)
+	}
+}
