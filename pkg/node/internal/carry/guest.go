@@ -28,6 +28,8 @@ type Guest struct {
 	Kept map[string]Kept
 	// Isolate stops frames from leaving the frozen container, earlier than the migration would.
 	Isolate func() error
+	// Tracer, if not nil, reaches the main thread of a process that CRIU traces already.
+	Tracer func(host int) Tracee
 	// Patient: the freeze has only just begun, so a [Waiter] may also report what it could carry but would rather see pass.
 	Patient bool
 	// Here: it is no container but the calling thread, whose id is Init.

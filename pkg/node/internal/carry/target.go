@@ -18,6 +18,7 @@ type Target struct {
 	guest        *Guest
 	known, units []Unit
 	inventory    []string
+	twins        *twinUnits // nil: an ordinary restore
 }
 
 // Prepare does the work that needs nothing of the source.
@@ -73,7 +74,7 @@ func (t *Target) Restore(init int, stage Stage) error {
 	if stage != Held {
 		t.guest.Refresh()
 	}
-	if err := each(t.guest, t.units, func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
+	if err := each(t.guest, t.running(), func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
 		return err
 	}
 	have, err := inventory(t.guest, t.units)

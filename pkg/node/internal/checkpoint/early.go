@@ -7,18 +7,16 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
 )
-
-// twinsFeature is that of our build of CRIU. An agent that carries it makes twins.
-const twinsFeature = "twins"
 
 // Twins tells why the target is not to restore the container from an early dump.
 func (m memoryAndSleepers) Twins() error {
 	s := m.dumper
 	switch spec := s.c.Spec; {
-	case !hostconfig.MakesTwins() || slices.Contains(turnedOff(), twinsFeature):
+	case !hostconfig.MakesTwins() || slices.Contains(turnedOff(), twins.Feature):
 		return errors.New("they are turned off")
-	case !slices.Contains(s.Readers, carry.CRIUFeature(twinsFeature)):
+	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
 		return errors.New("the target's agent or CRIU is too old")
 	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.Devices) > 0:
 		return errors.New("they would open shared storage, a bind mount or a device while the container uses it")

@@ -35,14 +35,31 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 			return errors.New("it is being restored")
 		}
 	}
-	t.endBegin()
-	defer t.whole.Close()
-	t.outgrown(ctx, dir, memory)
-	processes, _ := filepath.Glob(filepath.Join(dir, "mm-*.img")) // the pattern is valid
-	endHeadroom, err := t.boxes.Cgroups().AddHeadroom(t.c, t.box.Cgroups, int64(len(processes)))
+	endHeadroom, err := t.hold(ctx, dir, memory, begun)
 	if err != nil {
 		return err
 	}
+	if err := t.carry.Restore(t.box.Init, carry.Held); err != nil {
+		return err
+	}
+	limit, cancel := context.WithTimeout(ctx, criuLimit)
+	defer cancel()
+	return errors.Join(t.audit(limit), endHeadroom())
+}
+
+// hold has CRIU restore, and completes the memory of the held tasks. The caller ends the headroom that they have for that.
+func (t *Restorer) hold(ctx context.Context, dir string, memory *pagestore.Store, begun func()) (endHeadroom func() error, err error) {
+	processes, _ := filepath.Glob(filepath.Join(dir, "mm-*.img")) // the pattern is valid
+	if endHeadroom, err = t.boxes.Cgroups().AddHeadroom(t.c, t.box.Cgroups, int64(len(processes))); err != nil {
+		return nil, err
+	}
+	return endHeadroom, t.restore(ctx, dir, memory, begun)
+}
+
+func (t *Restorer) restore(ctx context.Context, dir string, memory *pagestore.Store, begun func()) error {
+	t.endBegin()
+	defer t.whole.Close()
+	t.outgrown(ctx, dir, memory)
 	// Side by side: all of it but t.writePages is done before CRIU sees anything.
 	var g errgroup.Group
 	checked := dir
@@ -80,6 +97,11 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 	}
 	if err := t.offerShared(dir); err != nil {
 		return err
+	}
+	if t.twins != nil {
+		if err := t.twins.Listen(dir); err != nil {
+			return err
+		}
 	}
 	if lazy := memory != nil && t.pages != nil; dir != t.images || lazy != t.opts.GetLazyPages() { // CRIU was asked for something else
 		t.worker.Kill()
@@ -125,13 +147,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 		}
 		t.box.Master = t.worker.TakeMaster()
 		defer t.box.Master.Close()
-		if err := t.box.Attach(ctx); err != nil {
-			return err
-		}
-		if err := t.carry.Restore(t.box.Init, carry.Held); err != nil {
-			return err
-		}
-		return errors.Join(t.audit(limit), endHeadroom())
+		return t.box.Attach(ctx)
 	case err := <-t.result:
 		t.result <- nil // for end
 		return errors.Join(t.shared.why(), err, errors.New("nothing was held"))

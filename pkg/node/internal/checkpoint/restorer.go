@@ -38,6 +38,7 @@ type Restorer struct {
 	shared    sharedMemory
 	inherit   *inherit.Memory
 	carry     *carry.Target
+	twins     *standing     // nil: the restore is an ordinary one, or they are up to date
 	files     *imageFiles   // where CRIU reads the images
 	images    string        // the directory that this CRIU waits for images in
 	inventory *os.File      // the FIFO there
@@ -190,6 +191,9 @@ func (t *Restorer) restoreOptions(dir string, lazy bool) (*rpc.CriuOpts, error) 
 
 // End kills the worker and everything that it restored, and waits for that.
 func (t *Restorer) End() {
+	if t.twins != nil {
+		t.twins.Close()
+	}
 	t.endBegin()
 	t.whole.Close()
 	t.shared.close()

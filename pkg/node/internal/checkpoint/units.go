@@ -104,6 +104,17 @@ func judgesProcesses(u carry.Unit) bool {
 	return false
 }
 
+// isLate tells whether twins get a unit's state only at the end. That is for what traffic and time change, and needs no call as root in a process.
+func isLate(u carry.Unit) bool {
+	switch u.(type) {
+	case *audit.Unit, *mounts.Unit, *tasks.Settings, *sockets.Options, *descriptors.Owners, *descriptors.MemfdTimes, *descriptors.Epoll, *sockets.Queues,
+		*sockets.Errors, *tcp.Failed, *tcp.Unowned, *firewall.Unit, *firewall.Lists, *tcp.Lock, *ipc.SystemV, *lastpid.Unit, *files.Listings,
+		*files.ServiceDirs, *files.Unlinked, *files.UnnamedAttributes, *files.Tmpfs, *files.Times, *files.LinkWatches, *files.Inotify:
+		return true
+	}
+	return false
+}
+
 // resourceUnit reports the blockers of a container's resources.
 type resourceUnit struct{ box *sandbox.Box }
 

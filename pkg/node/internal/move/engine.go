@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/console"
@@ -41,6 +42,8 @@ type Engine struct {
 	sources map[string]*checkpoint.Dumper
 	targets map[string]*checkpoint.Restorer
 	tidy    *time.Timer // see over
+
+	extension
 }
 
 // Lifecycle is what a migration needs of the orders that the runtime carries out.
@@ -60,8 +63,10 @@ type Lifecycle struct {
 // New starts nothing.
 func New(cfg hostconfig.Config, copies *copies.Store, boxes *sandbox.Host, net *hostnet.Links, consoles *console.Client, meters *usage.Meters,
 	checkpoints *checkpoint.Engine, standby *standby.Store, lifecycle Lifecycle) *Engine {
-	return &Engine{cfg: cfg, log: cfg.Log, copies: copies, boxes: boxes, net: net, consoles: consoles, meters: meters, checkpoints: checkpoints,
+	e := &Engine{cfg: cfg, log: cfg.Log, copies: copies, boxes: boxes, net: net, consoles: consoles, meters: meters, checkpoints: checkpoints,
 		standby: standby, lifecycle: lifecycle, sources: map[string]*checkpoint.Dumper{}, targets: map[string]*checkpoint.Restorer{}}
+	e.extension = hidden.Extend(twinKeeper{e})
+	return e
 }
 
 func (e *Engine) logOf(a migrate.Attempt) *slog.Logger {

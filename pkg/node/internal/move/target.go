@@ -81,15 +81,15 @@ func (e *Engine) AwaitMemory(ctx context.Context, a migrate.Attempt) error {
 // Restore implements [migrate.TargetEngine].
 func (e *Engine) Restore(ctx context.Context, a migrate.Attempt, dir string, memory *pagestore.Store, begun func()) error {
 	defer e.copies.Lock(a.Container.CTID)()
+	if over, err := e.restoreTwins(ctx, a, dir, begun); over {
+		return err
+	}
 	t, err := e.prepare(ctx, a, nil)
 	if err != nil {
 		return failed("restore", a, err)
 	}
 	if err := t.Restore(ctx, dir, memory, begun); err != nil {
-		// Everything of this try goes, so that another one of the same attempt could follow.
-		t.End()
-		e.setTarget(a, nil)
-		return errors.Join(failed("restore", a, classified(ctx, err)), e.boxes.Clean(a.Container.CTID))
+		return errors.Join(failed("restore", a, classified(ctx, err)), e.endRestore(a, t))
 	}
 	return nil
 }

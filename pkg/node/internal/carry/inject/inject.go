@@ -1,7 +1,7 @@
 // Package inject has restored processes make system calls, for state that only its owner can create.
 //
 // It is for stage [carry.Restored] alone. The tasks then wait in CRIU's code with all signals blocked, and are killed if anything
-// fails or the agent dies, so a half-finished injection harms nothing.
+// fails or the agent dies, so a half-finished injection harms nothing. Twins make the calls with their own credentials instead of root's.
 package inject
 
 import (
@@ -25,7 +25,7 @@ type Session struct {
 // Task is the stopped main thread of a process.
 type Task struct {
 	*carry.Process
-	tracee             *ptrace.Tracee
+	tracee             carry.Tracee
 	scratch            uintptr
 	channel            *channel
 	identity, original *Identity // nil until Become
@@ -56,7 +56,9 @@ func (s *Session) Task(pid int) (*Task, error) {
 		return nil, err
 	}
 	t := &Task{Process: p}
-	if t.tracee, err = ptrace.Attach(p.Host); err != nil {
+	if s.guest.Tracer != nil {
+		t.tracee = s.guest.Tracer(p.Host)
+	} else if t.tracee, err = ptrace.Attach(p.Host); err != nil {
 		return nil, fmt.Errorf("attach to process %d: %w", pid, err)
 	}
 	s.tasks[pid] = t

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
 // Placement is what a mount shows and where. The kernel and CRIU's images give it in the same terms.
@@ -85,6 +87,26 @@ func ReadTables(images string) (all []Table, err error) {
 		all = append(all, t)
 		return false
 	})
+	return all, err
+}
+
+// ReadNamespaces is ReadTables by the numbers that the images give the namespaces.
+func ReadNamespaces(images string) (map[uint32]Table, error) {
+	names, err := criuimg.Glob(images, "mountpoints")
+	all := map[uint32]Table{}
+	for _, name := range names {
+		var number uint32
+		img, err := criuimg.Open(name, &mnt.MntEntry{})
+		if err == nil {
+			_, err = fmt.Sscanf(filepath.Base(name), "mountpoints-%d.img", &number)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range img.Entries {
+			all[number] = append(all[number], fromImage(e))
+		}
+	}
 	return all, err
 }
 

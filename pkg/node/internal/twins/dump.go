@@ -1,0 +1,210 @@
+package twins
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/fs"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/mm"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
+	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/seccomp"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
+)
+
+// dump is a directory of images, decoded.
+type dump struct {
+	dir       string
+	tree      []*pstree.PstreeEntry
+	processes map[int]*process // those that have images here
+	files     map[uint32]*fdinfo.FileEntry
+	remaps    map[uint32]*remap.RemapFilePathEntry // by file
+	filters   []*seccomp.SeccompFilter
+	clocks    map[string]*timens.TimensEntry // by image
+	segments  map[uint64]*memory.Pages
+	rest      map[string][]byte // every image that is not decoded, and that nobody else compares
+}
+
+type process struct {
+	pid     int
+	threads []thread // the first is the main one
+
+	// Not of a zombie:
+	ids   *criu_core.TaskKobjIdsEntry
+	mm    *mm.MmEntry
+	fs    *fs.FsEntry
+	fds   map[int]*fdinfo.FdinfoEntry
+	pages *memory.Pages // without the kernel's
+}
+
+type thread struct {
+	id   int
+	core *criu_core.CoreEntry // without the vector registers
+}
+
+// States of a process, as in compel/include/uapi/task-state.h.
+const (
+	alive  = 1
+	zombie = 2
+)
+
+func (p *process) state() uint32 { return p.threads[0].core.GetTc().GetTaskState() }
+
+// name is for messages. The guest has chosen the command's name.
+func (p *process) name() string {
+	return fmt.Sprintf("process %d (%q)", p.pid, p.threads[0].core.GetTc().GetComm())
+}
+
+// vectorRegisters are CRIU's to read.
+var vectorRegisters = criuimg.Field{2, 3}
+
+// readDump leaves out the processes for which skip holds, and the files for which foreign does.
+func readDump(dir string, skip func(pid int) bool, foreign func(name string) bool) (*dump, error) {
+	d := &dump{
+		dir: dir, processes: map[int]*process{}, files: map[uint32]*fdinfo.FileEntry{}, remaps: map[uint32]*remap.RemapFilePathEntry{},
+		clocks: map[string]*timens.TimensEntry{}, segments: map[uint64]*memory.Pages{}, rest: map[string][]byte{},
+	}
+	names, err := quick.Names(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.DeleteFunc(names, foreign) {
+		if err := d.readShared(name); err != nil {
+			return nil, err
+		}
+	}
+	type result struct {
+		*process
+		err error
+	}
+	own := slices.DeleteFunc(slices.Clone(d.tree), func(e *pstree.PstreeEntry) bool { return skip(int(e.GetPid())) })
+	for _, r := range quick.Map(own, func(e *pstree.PstreeEntry) result { p, err := d.readProcess(e); return result{p, err} }) {
+		if r.err != nil {
+			return nil, r.err
+		}
+		d.processes[r.pid] = r.process
+	}
+	return d, nil
+}
+
+// kindOf is the name of an image without its number.
+func kindOf(name string) (kind string, number uint64) {
+	kind = strings.TrimSuffix(name, ".img")
+	if at := strings.LastIndexByte(kind, '-'); at > 0 {
+		if number, err := strconv.ParseUint(kind[at+1:], 10, 64); err == nil {
+			return kind[:at], number
+		}
+	}
+	return kind, 0
+}
+
+// readShared reads an image unless it is one of a process.
+func (d *dump) readShared(name string) (err error) {
+	switch kind, number := kindOf(name); kind {
+	case "core", "ids", "mm", "fs", "fdinfo", "pagemap", "pages": // of a process
+	case "tcp-stream", "stats-dump", "inventory": // CRIU reads the first at the end. The others tell of the dump itself
+	case "pstree":
+		d.tree, err = entries(d, name, &pstree.PstreeEntry{})
+	case "files":
+		var all []*fdinfo.FileEntry
+		all, err = entries(d, name, &fdinfo.FileEntry{})
+		for _, f := range all {
+			d.files[f.GetId()] = f
+		}
+	case "remap-fpath":
+		var all []*remap.RemapFilePathEntry
+		all, err = entries(d, name, &remap.RemapFilePathEntry{})
+		for _, r := range all {
+			d.remaps[r.GetOrigId()] = r
+		}
+	case "seccomp":
+		var all []*seccomp.SeccompEntry
+		if all, err = entries(d, name, &seccomp.SeccompEntry{}); len(all) > 0 {
+			d.filters = all[0].SeccompFilters
+		}
+	case "timens":
+		d.clocks[name] = &timens.TimensEntry{}
+		err = d.decode(name, d.clocks[name])
+	case "pagemap-shmem":
+		d.segments[number], err = d.readPages(name)
+	default:
+		d.rest[name], err = os.ReadFile(filepath.Join(d.dir, name))
+	}
+	return err
+}
+
+func entries[M proto.Message](d *dump, name string, entry M) ([]M, error) {
+	img, err := criuimg.Open(filepath.Join(d.dir, name), entry)
+	if err != nil {
+		return nil, err
+	}
+	return img.Entries, nil
+}
+
+func (d *dump) decode(name string, entry proto.Message, without ...criuimg.Field) error {
+	if err := quick.Read(filepath.Join(d.dir, name), func(raw []byte) error { return criuimg.DecodeWithout(raw, entry, without...) }); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (d *dump) readPages(name string) (*memory.Pages, error) {
+	m, err := pagemap.Read(filepath.Join(d.dir, name))
+	return m.Pages(), err
+}
+
+func image(kind string, number int) string { return kind + "-" + strconv.Itoa(number) + ".img" }
+
+func (d *dump) readProcess(e *pstree.PstreeEntry) (p *process, err error) {
+	p = &process{pid: int(e.GetPid())}
+	if len(e.Threads) == 0 || e.Threads[0] != e.GetPid() {
+		return nil, fmt.Errorf("process %d has no main thread", p.pid)
+	}
+	for _, id := range e.Threads {
+		t := thread{int(id), &criu_core.CoreEntry{}}
+		if err := d.decode(image("core", t.id), t.core, vectorRegisters); err != nil {
+			return nil, err
+		}
+		p.threads = append(p.threads, t)
+	}
+	if p.state() == zombie {
+		return p, nil
+	}
+	p.ids, p.mm, p.fs, p.fds = &criu_core.TaskKobjIdsEntry{}, &mm.MmEntry{}, &fs.FsEntry{}, map[int]*fdinfo.FdinfoEntry{}
+	if err := cmp.Or(d.decode(image("ids", p.pid), p.ids), d.decode(image("mm", p.pid), p.mm), d.decode(image("fs", p.pid), p.fs)); err != nil {
+		return nil, err
+	}
+	fds, err := entries(d, image("fdinfo", int(p.ids.GetFilesId())), &fdinfo.FdinfoEntry{})
+	if err != nil && !os.IsNotExist(err) { // else it has none
+		return nil, err
+	}
+	for _, f := range fds {
+		p.fds[int(f.GetFd())] = f
+	}
+	if p.pages, err = d.readPages(image("pagemap", p.pid)); err != nil {
+		return nil, err
+	}
+	for _, a := range p.mm.Vmas {
+		if a.GetStatus()&(areaVDSO|areaVvar) != 0 {
+			p.pages.Remove(pagesOf(a.GetStart(), a.GetEnd()))
+		}
+	}
+	return p, nil
+}
+
+func pagesOf(start, end uint64) (first, n uint64) {
+	return start / memory.PageSize, (end - start) / memory.PageSize
+}
