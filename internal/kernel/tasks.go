@@ -26,6 +26,7 @@ type view struct {
 	permitted                            field // see [Tasks.Components]
 	bufferSize                           uint64
 	portrait                             portrait
+	settings                             settingsLayout
 
 	layout  layout           // of sockets and their queues
 	missing []string         // in it; then no socket is read
@@ -55,6 +56,7 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.findSockets(k.spec)
 		v.findMarks(k.spec)
 		v.portrait = findPortrait(k.spec)
+		v.settings = findSettings(k.spec)
 		v.layout.add(k.spec, aioFields...) // a kernel may lack asynchronous I/O
 		v.noHolders = v.findHolders(k.spec)
 		return k.listTasks()

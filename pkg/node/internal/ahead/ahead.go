@@ -3,6 +3,8 @@
 //	running  Dump: one process at a time is stopped, dumped without pages and files, and put on a tripwire
 //	frozen   Sleepers.Pages, Sleepers.Copied: its memory is copied as ever -> Sleepers.Decide: CRIU takes over the images
 //
+// No code runs in a process for that: what CRIU's parasite would tell is read from outside, see [facts].
+//
 // What those images hold, a process changes only by running, which trips its wire. The little that others can change is compared: see
 // [kernel.Portrait]. Any doubt leaves the process to the usual dump.
 package ahead
@@ -13,8 +15,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -42,18 +42,11 @@ func Resting(pids []int) (resting []int) {
 
 func rests(tids []int) bool {
 	for _, tid := range tids {
-		if !blocked.Rests(tid) || starves(tid) {
+		if !blocked.Rests(tid) {
 			return false
 		}
 	}
 	return len(tids) > 0
-}
-
-// starves tells whether the container's other processes could leave a thread less than a tenth of their time.
-func starves(tid int) bool {
-	const nicest = 10
-	attr, err := unix.SchedGetAttr(tid, 0)
-	return err != nil || attr.Policy == unix.SCHED_IDLE || attr.Nice > nicest
 }
 
 // stopLimit is how long one process may have stood still for the next to be dumped.
@@ -62,6 +55,10 @@ const stopLimit = time.Second
 // Dump has c dump each of the processes that still rests, and that fit allows before and during its stop. Beside an error it may return those that it has
 // dumped until then. Close the result.
 func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sleepers, error) {
+	o, err := newOutside()
+	if err != nil {
+		return nil, err
+	}
 	wires, err := kernel.NewTripwires(2 * len(blocked.Threads(pids))) // they may start more
 	if err != nil {
 		return nil, fmt.Errorf("tripwires: %w", err)
@@ -75,7 +72,7 @@ func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sl
 		if !rests(tids) || !fit(pid) {
 			continue
 		}
-		if err := s.dump(ctx, c, pid, tids, fit); err != nil {
+		if err := s.dump(ctx, c, o, pid, tids, fit); err != nil {
 			return s, fmt.Errorf("process %d: %w", pid, err)
 		}
 		if took := time.Since(begin); took > stopLimit {
@@ -86,17 +83,17 @@ func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sl
 }
 
 // dump leaves out a process that is not fit for it. An error is one of CRIU's as a whole.
-func (s *Sleepers) dump(ctx context.Context, c *CRIU, pid int, tids []int, fit func(int) bool) error {
+func (s *Sleepers) dump(ctx context.Context, c *CRIU, o outside, pid int, tids []int, fit func(int) bool) error {
 	before := blocked.Observe(tids)
 	stopped := c.order(orderStop, pid, nil)
 	tids = proc.Threads(pid)
 	resting, err := failpoint.Get(ctx, stepMend, func() (bool, error) { return mend(c, before, tids), nil })
 	if err != nil {
-		return err // without its client CRIU restarts the calls
+		return err // CRIU has restarted the calls
 	}
 	var p *sleeper
 	if stopped && resting && fit(pid) {
-		p, err = failpoint.Get(ctx, stepDump, func() (*sleeper, error) { return s.dumpStopped(c, tids), nil })
+		p, err = failpoint.Get(ctx, stepDump, func() (*sleeper, error) { return s.dumpStopped(c, o, tids), nil })
 	}
 	if c.order(orderRelease, pid, nil); c.err != nil || err != nil || p == nil {
 		return errors.Join(c.err, err)
@@ -132,7 +129,7 @@ func mend(c *CRIU, before blocked.Sleepers, tids []int) bool {
 	for _, tid := range tids {
 		var r blocked.Registers
 		ok := c.order(orderGetRegisters, tid, &r)
-		if changed, _ := calls.Mend(tid, &r); ok && changed {
+		if changed, _ := calls.Mend(tid, &r); ok && (changed || blocked.Ended(&r)) { // CRIU has restarted such a call, right or wrong
 			ok = c.order(orderSetRegisters, tid, &r)
 		}
 		all = all && ok && blocked.Restarts(&r)
@@ -141,7 +138,7 @@ func mend(c *CRIU, before blocked.Sleepers, tids []int) bool {
 }
 
 // dumpStopped returns nil if the process is not fit for it, or is changed meanwhile.
-func (s *Sleepers) dumpStopped(c *CRIU, tids []int) *sleeper {
+func (s *Sleepers) dumpStopped(c *CRIU, o outside, tids []int) *sleeper {
 	p := &sleeper{}
 	for _, tid := range tids {
 		t, ok := kernel.ThreadOf(tid)
@@ -151,7 +148,7 @@ func (s *Sleepers) dumpStopped(c *CRIU, tids []int) *sleeper {
 		}
 		p.threads = append(p.threads, thread{t, look})
 	}
-	if !c.order(orderDump, 0, nil) {
+	if !o.tell(c, tids, p.threads) || !c.order(orderDump, 0, nil) {
 		return nil
 	}
 	for _, t := range p.threads {

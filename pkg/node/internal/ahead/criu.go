@@ -1,13 +1,14 @@
 package ahead
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"slices"
 	"time"
+	"unsafe"
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -32,6 +33,7 @@ const (
 	orderSetRegisters
 	orderDump
 	orderRelease
+	orderTell
 
 	socketName = "ahead.socket"
 )
@@ -44,8 +46,8 @@ type order struct {
 
 const startLimit = 10 * time.Second
 
-// CRIU is one that dumps ahead. Without its client it finishes the process that it holds, lets go of it, and ends. It must not be killed: the code that
-// it injects competes with the container's other processes, and may wait long for a processor.
+// CRIU is one that dumps ahead. Without its client it finishes the process that it holds, lets go of it, and ends. It is not killed: a thread may wait long for
+// a processor to stop on, and only its tracer can then keep its call from ending with EINTR.
 type CRIU struct {
 	dir   string
 	conn  net.Conn
@@ -80,27 +82,35 @@ func Start(ctx context.Context, w *criu.Worker, opts *rpc.CriuOpts, dir string) 
 
 // order tells whether it was carried out. r goes to CRIU and comes back; it may be nil.
 func (c *CRIU) order(what int32, tid int, r *blocked.Registers) bool {
-	if c.err != nil {
-		return false
-	}
 	if r == nil {
 		r = new(blocked.Registers)
 	}
 	o := order{What: what, TID: int32(tid), Registers: *r}
-	var packet bytes.Buffer
-	c.err = binary.Write(&packet, binary.NativeEndian, o)
-	if c.err == nil {
-		_, c.err = c.conn.Write(packet.Bytes())
+	done := c.exchange(&o, nil)
+	*r = o.Registers
+	return done
+}
+
+// tell comes before orderDump for each thread, and begins with the first.
+func (c *CRIU) tell(tid int, f *facts) bool {
+	return c.exchange(&order{What: orderTell, TID: int32(tid)}, bytesOf(f))
+}
+
+func (c *CRIU) exchange(o *order, more []byte) bool {
+	if c.err != nil {
+		return false
 	}
-	if c.err == nil {
-		c.err = binary.Read(c.conn, binary.NativeEndian, &o)
+	if _, c.err = c.conn.Write(slices.Concat(bytesOf(o), more)); c.err == nil {
+		_, c.err = io.ReadFull(c.conn, bytesOf(o))
 	}
 	if c.err != nil {
 		c.err = fmt.Errorf("criu does not answer: %w", c.err)
-		return false
 	}
-	*r = o.Registers
-	return o.Result == 0
+	return c.err == nil && o.Result == 0
+}
+
+func bytesOf[T order | facts](v *T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(v)), unsafe.Sizeof(*v))
 }
 
 // End returns when CRIU has ended, and so holds no process.

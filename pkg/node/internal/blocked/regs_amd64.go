@@ -37,6 +37,9 @@ func Restarts(r *Registers) bool {
 	return r.Cs == userCS && int64(r.Orig_rax) >= 0 && (int64(r.Rax) == restartUnlessRefused || int64(r.Rax) == restartNoHand)
 }
 
+// Ended tells whether the call of a stopped thread will return EINTR.
+func Ended(r *Registers) bool { return int64(r.Orig_rax) >= 0 && int64(r.Rax) == interrupted }
+
 // fail is Restart for a call that is to end with an error. It returns false unless the thread was interrupted in it.
 func (calls Calls) fail(tid int, errno unix.Errno) bool {
 	var r unix.PtraceRegs

@@ -13,4 +13,7 @@ func (Calls) Mend(int, *Registers) (changed, anew bool) { return false, false }
 // Restarts knows of no call.
 func Restarts(*Registers) bool { return false }
 
+// Ended likewise.
+func Ended(*Registers) bool { return false }
+
 func (Calls) fail(int, unix.Errno) bool { return false }

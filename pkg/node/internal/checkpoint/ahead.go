@@ -18,7 +18,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // roleAhead is that of the CRIU which dumps sleeping processes before the freeze.
@@ -73,7 +72,7 @@ func (s job) dumpAhead(ctx context.Context) (*ahead.Sleepers, error) {
 	if pids = ahead.Resting(slices.DeleteFunc(pids, func(pid int) bool { return pid == b.Init })); len(pids) == 0 {
 		return nil, nil
 	}
-	// No code is injected into a container that cannot be dumped. Arm says why.
+	// No process is stopped in a container that cannot be dumped. Arm says why.
 	if found, err := s.Blockers(ctx, s.c, 0, false); err != nil || slices.ContainsFunc(found, func(b cluster.Blocker) bool { return !b.Transient }) {
 		return nil, err
 	}
@@ -105,10 +104,7 @@ func (s job) dumpAhead(ctx context.Context) (*ahead.Sleepers, error) {
 	}
 	namespace := func(pid int) string { link, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid)); return link } // it has ended
 	own := namespace(b.Init)
-	sleepers, err := ahead.Dump(ctx, c, pids, func(pid int) bool {
-		open, err := quick.Names(fmt.Sprintf("/proc/%d/fd", pid))
-		return err == nil && namespace(pid) == own && !tooLimited(pid, len(open))
-	})
+	sleepers, err := ahead.Dump(ctx, c, pids, func(pid int) bool { return namespace(pid) == own })
 	return sleepers, errors.Join(err, c.End())
 }
 
