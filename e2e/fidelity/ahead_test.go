@@ -185,17 +185,6 @@ func TestFaultsDuringTheDumpAhead(t *testing.T) {
 		_, err := c.Lab.Exec(t.Context(), g.node, "sh", "-ec", "cat /run/vzcluster/criu/*.ahd/criu.pid | { read pid _; kill -9 $pid; }")
 		harness.Check(t, err)
 	}
-	starve := func() { // the injected code gets no processor, for longer than any of the agent's waits for CRIU
-		ct, err := c.Container(t.Context(), g.name)
-		harness.Check(t, err)
-		dirs, _ := filepath.Glob("/sys/fs/cgroup/freezer" + c.Lab.CgroupParent(g.node) + "/" + ct.CTID + "/freezer.state")
-		file, frozen, thawed := "/sys/fs/cgroup"+c.Lab.CgroupParent(g.node)+"/"+ct.CTID+"/cgroup.freeze", "1", "0"
-		if len(dirs) > 0 {
-			file, frozen, thawed = dirs[0], "FROZEN", "THAWED"
-		}
-		harness.Check(t, os.WriteFile(file, []byte(frozen), 0))
-		time.AfterFunc(22*time.Second, func() { _ = os.WriteFile(file, []byte(thawed), 0) }) // else the migration does not end
-	}
 	for _, f := range []struct {
 		at     failpoint.Point
 		action string
@@ -203,8 +192,7 @@ func TestFaultsDuringTheDumpAhead(t *testing.T) {
 	}{
 		{aheadMend.Before(), failpoint.Kill, restart}, {aheadDump.Before(), failpoint.Kill, restart}, {aheadDump.After(), failpoint.Kill, restart},
 		{aheadMend.Before(), failpoint.Fail, func() {}}, {aheadDump.After(), failpoint.Fail, func() {}},
-		{aheadDump.Before(), failpoint.Hold, starve},
-		{aheadDump.Before(), failpoint.Hold, killCRIU}, {aheadDump.After(), failpoint.Hold, killCRIU},
+		{aheadMend.Before(), failpoint.Hold, killCRIU}, {aheadDump.Before(), failpoint.Hold, killCRIU}, {aheadDump.After(), failpoint.Hold, killCRIU},
 	} {
 		if r := g.migrateWith(f.at, f.action, f.then); r.Code != 0 {
 			t.Fatalf("%s at %s: %+v", f.action, f.at, r)

@@ -318,7 +318,7 @@ FIXTURE(changed_child)
 	freeze(), wake();
 }
 
-/* Signals that cannot be blocked come while code is injected. The gate opens when the dump ahead has begun. */
+/* Signals that cannot be blocked come while a process is stopped. The gate opens when the dump ahead has begun. */
 
 static volatile int *traps;
 
