@@ -23,6 +23,9 @@ func openIn(pid int) (int, error) {
 		return -1, err
 	}
 	defer unix.Close(pidfd)
+	if err := ptrace.SuspendSeccomp(pid); err != nil { // the container's filter refuses what we need
+		return -1, err
+	}
 	t, err := ptrace.Borrow(pid)
 	if err != nil {
 		return -1, err
@@ -85,8 +88,8 @@ func stopAll(pid int) (held []int, anew bool, err error) {
 		}
 		fresh = slices.DeleteFunc(fresh, func(tid int) bool {
 			seen[tid] = true
-			e := ptrace.Seize(tid, unix.PTRACE_O_SUSPEND_SECCOMP) // the container's filter refuses what we need
-			if e != nil && (tid == pid || hasMemory(tid)) {       // it may have another tracer
+			e := ptrace.Seize(tid)
+			if e != nil && (tid == pid || hasMemory(tid)) { // it may have another tracer
 				err = fmt.Errorf("seize: %w", e)
 			}
 			if e == nil {

@@ -45,6 +45,12 @@ func behave(what string) error {
 	if what == "kinds" {
 		return kinds()
 	}
+	if what == "filtered" {
+		return inThreads(1, callFiltered)
+	}
+	if what == "waiting" {
+		return inThreads(8, waitForEvents)
+	}
 	if what == "executing" {
 		return execute()
 	}

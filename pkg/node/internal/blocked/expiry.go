@@ -109,7 +109,7 @@ func (e *expiry) end(tid int) {
 		return
 	}
 	_ = thread.Do(func() error { // it has ended, or has another tracer
-		if err := ptrace.Seize(tid, 0); err != nil {
+		if err := ptrace.Seize(tid); err != nil {
 			return err
 		}
 		if err := ptrace.AwaitStop(tid, ptrace.StopLimit); err != nil {

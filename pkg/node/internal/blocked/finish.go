@@ -110,7 +110,7 @@ func behindCode(segments []elf.Prog64, offset uint64) (behind bool) {
 // makeRoom gives a running process a page for finishCode. One in twenty statically linked programs needs that.
 func makeRoom(tid int) {
 	_ = thread.Do(func() error { // on any error the call may return early, as it would for a signal
-		if err := ptrace.Seize(tid, unix.PTRACE_O_SUSPEND_SECCOMP); err != nil {
+		if err := ptrace.Seize(tid); err != nil {
 			return err
 		}
 		if err := ptrace.AwaitStop(tid, ptrace.StopLimit); err != nil {
@@ -123,6 +123,9 @@ func makeRoom(tid int) {
 			return err
 		}
 		defer mem.Close()
+		if err := ptrace.SuspendSeccomp(tid); err != nil {
+			return err
+		}
 		t, err := ptrace.Borrow(tid)
 		if err != nil {
 			return err

@@ -1,7 +1,7 @@
 // Package ptrace stops threads of other processes and has them make system calls. All calls for a tracee must come from one thread, with
 // whose end the kernel detaches.
 //
-//	a running program:      Seize -> AwaitStop -> Borrow -> Call ... -> Return -> unix.PtraceDetach
+//	a running program:      Seize -> AwaitStop -> SuspendSeccomp -> Borrow -> Call ... -> Return -> unix.PtraceDetach
 //	one that waits in CRIU: Attach -> Call ... -> Detach
 package ptrace
 
@@ -13,20 +13,28 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // ErrBusy says that a thread cannot be stopped just now, or is where it must not be interrupted. Try again.
 var ErrBusy = errors.New("the process can't be stopped now")
 
-// StopLimit is how long a thread may take to stop. It runs on meanwhile.
+// StopLimit is how long a thread may sleep in the kernel before it stops. One that waits for a processor has no limit: its call is interrupted
+// already, and only its tracer can have it restarted.
 const StopLimit = 500 * time.Millisecond
 
-// Seize becomes a thread's tracer and asks it to stop. options are further PTRACE_O flags.
-func Seize(tid int, options uintptr) error {
-	if _, _, errno := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_SEIZE, uintptr(tid), 0, unix.PTRACE_O_TRACESYSGOOD|options, 0, 0); errno != 0 {
+// Seize becomes a thread's tracer and asks it to stop.
+func Seize(tid int) error {
+	if _, _, errno := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_SEIZE, uintptr(tid), 0, unix.PTRACE_O_TRACESYSGOOD, 0, 0); errno != 0 {
 		return errno
 	}
 	return unix.PtraceInterrupt(tid)
+}
+
+// SuspendSeccomp lasts until the detach. The thread must have stopped, or its own calls would pass too.
+func SuspendSeccomp(tid int) error {
+	return unix.PtraceSetOptions(tid, unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_SUSPEND_SECCOMP)
 }
 
 // AwaitStop waits for the stop that was asked for. Signals that come first are the thread's own.
@@ -36,7 +44,7 @@ func AwaitStop(tid int, limit time.Duration) error {
 		if err != nil || ws>>16 == unix.PTRACE_EVENT_STOP {
 			return err
 		}
-		if err := unix.PtraceCont(tid, int(ws.StopSignal())); err != nil {
+		if err := errors.Join(unix.PtraceInterrupt(tid), unix.PtraceCont(tid, int(ws.StopSignal()))); err != nil { // any stop cancels the request
 			return err
 		}
 	}
@@ -56,6 +64,7 @@ func stopped(tid int, limit time.Duration) (unix.WaitStatus, error) {
 	}
 	for begun := time.Now(); ; {
 		var ws unix.WaitStatus
+		overdue := time.Since(begun) > limit && !runnable(tid) // before the wait, which then tells of a stop
 		got, err := unix.Wait4(tid, &ws, flags, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
@@ -65,12 +74,19 @@ func stopped(tid int, limit time.Duration) (unix.WaitStatus, error) {
 			return ws, nil
 		case got == tid, limit == polling && time.Since(begun) > StopLimit && exited(tid):
 			return ws, unix.ESRCH
-		case time.Since(begun) > limit:
+		case overdue:
 			return ws, ErrBusy // it sleeps in the kernel
+		case time.Since(begun) > StopLimit:
+			time.Sleep(time.Millisecond)
 		case time.Since(begun) > time.Millisecond:
 			time.Sleep(100 * time.Microsecond)
 		}
 	}
+}
+
+func runnable(tid int) bool {
+	stat, _ := proc.ReadStat(tid)
+	return stat.State == "R"
 }
 
 func exited(pid int) bool {

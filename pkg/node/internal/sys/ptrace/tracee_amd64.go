@@ -31,7 +31,7 @@ type Tracee struct {
 // Attach stops a thread that sleeps in a system call with all signals blocked, or is about to.
 func Attach(tid int) (*Tracee, error) {
 	t := &Tracee{tid: tid, limit: blocking}
-	for err := Seize(tid, 0); ; err = unix.PtraceInterrupt(tid) {
+	for err := Seize(tid); ; err = unix.PtraceInterrupt(tid) {
 		if err == nil {
 			err = AwaitStop(tid, t.limit)
 		}
@@ -100,7 +100,7 @@ func (t *Tracee) Return() error {
 	return errors.Join(unix.PtraceSetRegs(t.tid, &t.regs), request(t, unix.PTRACE_SETSIGMASK, &t.signals))
 }
 
-// Call makes a system call.
+// Call makes a system call. It fails if the thread is about to make another: other processes can write to its code.
 func (t *Tracee) Call(number uintptr, args ...uintptr) (uintptr, error) {
 	r := t.regs
 	r.Rip, r.Rax, r.Orig_rax = t.at, uint64(number), ^uint64(0)
@@ -110,6 +110,7 @@ func (t *Tracee) Call(number uintptr, args ...uintptr) (uintptr, error) {
 	if err := unix.PtraceSetRegs(t.tid, &r); err != nil {
 		return 0, err
 	}
+	var changed error
 	for stops, pass := 0, 0; stops < 2; { // entry and exit
 		if err := unix.PtraceSyscall(t.tid, pass); err != nil {
 			return 0, err
@@ -120,7 +121,12 @@ func (t *Tracee) Call(number uintptr, args ...uintptr) (uintptr, error) {
 		}
 		switch pass = 0; {
 		case ws.StopSignal() == unix.SIGTRAP|0x80:
-			stops++
+			if stops++; stops == 1 && !t.enters(&r) {
+				changed, r.Orig_rax = errors.New("the injected call was changed"), ^uint64(0) // which skips it
+				if err := unix.PtraceSetRegs(t.tid, &r); err != nil {
+					return 0, err
+				}
+			}
 		case ws>>16 == unix.PTRACE_EVENT_STOP:
 		case ws.StopSignal() == unix.SIGSTOP: // it cannot be blocked; the process stops when it is let go
 			pass = int(unix.SIGSTOP)
@@ -128,13 +134,31 @@ func (t *Tracee) Call(number uintptr, args ...uintptr) (uintptr, error) {
 			return 0, fmt.Errorf("the injected call ended with %v", ws.StopSignal())
 		}
 	}
-	if err := unix.PtraceGetRegs(t.tid, &r); err != nil {
+	if err := errors.Join(changed, unix.PtraceGetRegs(t.tid, &r)); err != nil {
 		return 0, err
 	}
 	if int64(r.Rax) < 0 {
 		return 0, unix.Errno(-r.Rax)
 	}
 	return uintptr(r.Rax), nil
+}
+
+// enters tells whether the thread has stopped at the entry of the call that r was set up for.
+func (t *Tracee) enters(r *unix.PtraceRegs) bool {
+	type entry struct {
+		op        uint8
+		_         [3]uint8
+		arch      uint32
+		ip, sp    uint64
+		number    uint64
+		arguments [6]uint64
+	}
+	var got entry
+	want := entry{
+		op: unix.PTRACE_SYSCALL_INFO_ENTRY, arch: unix.AUDIT_ARCH_X86_64, ip: r.Rip + syscallLength, sp: r.Rsp,
+		number: r.Rax, arguments: [6]uint64{r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8, r.R9},
+	}
+	return request(t, unix.PTRACE_GET_SYSCALL_INFO, &got) == nil && got == want
 }
 
 // request is one of those that take the size of their data.
