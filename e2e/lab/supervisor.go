@@ -186,5 +186,6 @@ func hostEnv(lab, host string) []string {
 		"VZLAB_NAME=" + lab, "VZLAB_HOST=" + host,
 		"VZCLUSTER_CRIU=" + os.Getenv("VZCLUSTER_CRIU"), "VZCLUSTER_AUDIT=" + os.Getenv("VZCLUSTER_AUDIT"),
 		"VZCLUSTER_DUMP_AHEAD=" + os.Getenv("VZCLUSTER_DUMP_AHEAD"),
+		"VZCLUSTER_STANDBY=" + os.Getenv("VZCLUSTER_STANDBY"),
 	}
 }

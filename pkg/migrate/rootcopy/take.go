@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
@@ -166,7 +167,7 @@ func (t *Taker) apply(ctx context.Context, tree Trees, f *vzpb.TransferFrame) er
 
 // Verdict is how the stream ends when the tree can't be taken: Aborted is final, and after Unavailable the sender goes on with a new one.
 func Verdict(err error) codes.Code {
-	if errors.Is(err, basis.ErrChanged) { // it is not offered again
+	if errors.Is(err, basis.ErrChanged) || errors.Is(err, syscall.ETXTBSY) { // it is not offered again; the twin that ran the file is discarded
 		return codes.Unavailable
 	}
 	return codes.Aborted

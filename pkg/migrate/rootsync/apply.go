@@ -215,6 +215,9 @@ func (a *applier) create(parent int, path *fstree.Path, mode uint32, e *vzpb.Tre
 func (a *applier) patch(parent int, path *fstree.Path, e *vzpb.TreeEntry) (err error) {
 	a.files = append(a.files, path)
 	fd, err := fstree.OpenBeneath(parent, path.Name(), a.r.hashes.access())
+	if errors.Is(err, unix.ETXTBSY) {
+		return a.patchProgram(parent, path, e)
+	}
 	if err != nil {
 		return err
 	}
@@ -246,6 +249,19 @@ func (a *applier) write(fd int, e *vzpb.TreeEntry) error {
 	if a.r.lent != nil {
 		return a.share(fd, e)
 	}
+	return a.eachExtent(e, func(off, size uint64, content []byte) error {
+		if content == nil {
+			return punch(fd, int64(off), int64(size))
+		}
+		if err := a.r.room.bytes(off, size); err != nil {
+			return err
+		}
+		return fstree.File{FD: fd}.WriteAt(content, int64(off))
+	})
+}
+
+// eachExtent takes their content from the batch. A hole has none.
+func (a *applier) eachExtent(e *vzpb.TreeEntry, put func(off, size uint64, content []byte) error) error {
 	if len(e.Extents)%2 != 0 {
 		return errors.New("half an extent")
 	}
@@ -265,7 +281,7 @@ func (a *applier) write(fd int, e *vzpb.TreeEntry) error {
 		}
 		end = off + size
 		if hole {
-			if err := punch(fd, int64(off), int64(size)); err != nil {
+			if err := put(off, size, nil); err != nil {
 				return err
 			}
 			continue
@@ -276,10 +292,7 @@ func (a *applier) write(fd int, e *vzpb.TreeEntry) error {
 		if e.Action != vzpb.TreeAction_TREE_ACTION_WRITE && end > e.Size {
 			return fmt.Errorf("content up to %d of %d announced bytes", end, e.Size)
 		}
-		if err := a.r.room.bytes(off, size); err != nil {
-			return err
-		}
-		if err := (fstree.File{FD: fd}).WriteAt(a.data[:size], int64(off)); err != nil {
+		if err := put(off, size, a.data[:size]); err != nil {
 			return err
 		}
 		a.data = a.data[size:]

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Receiver applies a sender's batches below one directory. After a cut, when there was no room, or when offered content has changed,
+// Receiver applies a sender's batches below one directory. After a cut, when there was no room, when offered content has changed, or when a program ran,
 // Resume goes on; every other error is final.
 type Receiver struct {
 	root int // below a private mount: nodev, nosuid, noexec
@@ -140,7 +140,7 @@ func (r *Receiver) Sum() Sum {
 func (r *Receiver) Resume() (applied uint64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.err != nil && !NoRoom(r.err) && !errors.Is(r.err, basis.ErrChanged) {
+	if r.err != nil && !NoRoom(r.err) && !errors.Is(r.err, basis.ErrChanged) && !errors.Is(r.err, unix.ETXTBSY) {
 		return 0, r.err
 	}
 	if errors.Is(r.err, basis.ErrChanged) {

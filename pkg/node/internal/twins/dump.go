@@ -115,7 +115,8 @@ func kindOf(name string) (kind string, number uint64) {
 func (d *dump) readShared(name string) (err error) {
 	switch kind, number := kindOf(name); kind {
 	case "core", "ids", "mm", "fs", "fdinfo", "pagemap", "pages": // of a process
-	case "tcp-stream", "stats-dump", "inventory": // CRIU reads the first at the end. The others tell of the dump itself
+	case "tcp-stream": // CRIU reads it at the end
+	case "stats-dump", "inventory", "cgroup": // the first two tell of the dump itself. CRIU restores no cgroups
 	case "pstree":
 		d.tree, err = entries(d, name, &pstree.PstreeEntry{})
 	case "files":

@@ -184,10 +184,10 @@ func lasting(core *criu_core.CoreEntry) *criu_core.CoreEntry {
 		c.Gpregs = nil
 	}
 	if c := core.Tc; c != nil {
-		c.BlkSigset, c.Flags = nil, nil // no restore sets the flags
+		c.BlkSigset, c.Flags, c.CgSet = nil, nil, nil // no restore sets the last two
 	}
 	if c := core.ThreadCore; c != nil {
-		c.BlkSigset, c.SeccompFilter = nil, nil
+		c.BlkSigset, c.SeccompFilter, c.CgSet = nil, nil, nil
 		criuimg.TakeNumber(c, fieldRobustFirst)
 		criuimg.TakeNumber(c, fieldRobustOffset)
 		criuimg.TakeNumber(c, fieldRobustLast)

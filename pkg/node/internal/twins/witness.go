@@ -68,7 +68,7 @@ func (t *twin) mappingLink(address uint64) (string, error) {
 	return "", fmt.Errorf("%s has nothing at %#x", t.name(), address)
 }
 
-// nameOf has a witness tell the name of a file, which ends in "(deleted)" once it has been replaced. With untouched it tells of any change:
+// nameOf has a witness tell the name of a file, which ends in "(deleted)" once it has been replaced. With untouched it tells of a write too:
 // a truncation takes away the pages that a private mapping has written to.
 func nameOf(link string, untouched bool) func() (string, error) {
 	return func() (string, error) {
@@ -78,7 +78,7 @@ func nameOf(link string, untouched bool) func() (string, error) {
 		}
 		var st unix.Stat_t
 		err = unix.Stat(link, &st)
-		return fmt.Sprint(name, st.Ctim), err
+		return fmt.Sprint(name, st.Mtim, st.Size), err
 	}
 }
 
