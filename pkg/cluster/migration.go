@@ -111,6 +111,11 @@ type MigrationStats struct {
 	Work FreezeWork `json:"work,omitzero"`
 	// IdentityWarning is the source's warning of [CodeIdentityChanges]. Stored from [Format6] on.
 	IdentityWarning string `json:"identity_warning,omitempty"`
+	// Twins is how many processes were restored ahead, and only brought up to date. NoTwins says why none were, if they were wanted. EarlyPause is the
+	// longest freeze before the last. All three are stored from [Format6] on.
+	Twins      int           `json:"twins,omitempty"`
+	NoTwins    string        `json:"no_twins,omitempty"`
+	EarlyPause time.Duration `json:"early_pause,omitempty"`
 }
 
 // FreezeWork is what a source has found to do under the freeze. The estimate is the sum, after [Prediction.Factor] has scaled State, and Memory by at most 2.

@@ -179,7 +179,7 @@ func (s *Source) freezeAndVote(ctx context.Context, a Assignment) error {
 			return err
 		}
 	}
-	purpose := s.nextDump(a.Migration)
+	purpose := s.nextDump()
 	s.hasty.Store(!longOrdered(a.Migration))
 	s.frozen, s.early = time.Now(), nil
 	inTime := s.enforceDowntime(a.Migration.MaxDowntime)

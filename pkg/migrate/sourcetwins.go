@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -24,8 +23,8 @@ const (
 
 // resumer is an optional interface of a [memory.Source], whose engine can dump the container more than once.
 type resumer interface {
-	// Twins tells why the container can have none.
-	Twins() error
+	// Twins tells whether they are wanted, and then why the container can have none.
+	Twins() (wanted bool, obstacle error)
 	// Resume thaws it after EndDump. Arm follows.
 	Resume(ctx context.Context) error
 }
@@ -60,15 +59,19 @@ func (t *sourceTwins) lose() {
 }
 
 // nextDump tells what the coming freeze is for.
-func (s *Source) nextDump(m cluster.Migration) vzpb.TransferDump {
+func (s *Source) nextDump() vzpb.TransferDump {
 	t := &s.twins
-	if !t.asked {
+	if r, ok := s.mem.source.(resumer); ok && !t.asked {
 		t.asked = true
-		err := s.mayHaveTwins(m)
-		if err == nil {
+		switch wanted, obstacle := r.Twins(); {
+		case !wanted || s.post:
+		case obstacle != nil:
+			t.why = obstacle.Error()
+		case s.attempt.Standby:
+			t.why = "its files update a replica"
+		default:
 			return vzpb.TransferDump_TRANSFER_DUMP_EARLY
 		}
-		t.why = err.Error()
 	}
 	if t.stand > 0 && (s.mem.source == nil || s.post) {
 		t.stand, t.why = 0, "its memory does not go ahead"
@@ -76,19 +79,10 @@ func (s *Source) nextDump(m cluster.Migration) vzpb.TransferDump {
 	if t.stand > 0 {
 		return vzpb.TransferDump_TRANSFER_DUMP_UPDATE
 	}
-	s.log.Info("no twins", "why", t.why)
-	return vzpb.TransferDump_TRANSFER_DUMP_FINAL
-}
-
-func (s *Source) mayHaveTwins(cluster.Migration) error {
-	r, ok := s.mem.source.(resumer)
-	switch {
-	case !ok || s.post:
-		return errors.New("its memory does not go ahead")
-	case s.attempt.Standby:
-		return errors.New("its files update a replica")
+	if s.stats.NoTwins = t.why; t.why != "" {
+		s.log.Info("no twins", "why", t.why)
 	}
-	return r.Twins()
+	return vzpb.TransferDump_TRANSFER_DUMP_FINAL
 }
 
 // shipEarly lets the container run before its images leave. inTime ends the watch on its downtime.
@@ -130,7 +124,9 @@ func (s *Source) resume(ctx context.Context) error {
 	}
 	s.hasty.Store(false)
 	s.watch.merge(stageEarly, s.frozen)
-	s.log.Info("the container runs again", "paused", time.Since(s.frozen))
+	paused := time.Since(s.frozen)
+	s.stats.EarlyPause = max(s.stats.EarlyPause, paused)
+	s.log.Info("the container runs again", "paused", paused)
 	return errResumed
 }
 

@@ -409,7 +409,7 @@ func (t *Target) restore(ctx context.Context, tree rootcopy.Trees, memory *pages
 		g.Go(func() error {
 			defer begun()
 			defer t.watch.begin(StageRestore)()
-			if err := t.cfg.Engine.Restore(gctx, t.attempt, t.images(), memory, begun); err != nil {
+			if err := t.restoreOrUpdate(gctx, memory, begun); err != nil {
 				return fmt.Errorf("restore: %w", markAudit(gctx, err))
 			}
 			return nil

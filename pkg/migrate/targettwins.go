@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
@@ -20,7 +21,6 @@ const (
 )
 
 // twinKeeper is an optional extension of a target's engine. Twins are processes that are restored from an early dump, and held (R2).
-// The engine's Restore brings them up to date if they were found to fit, and else discards them.
 type twinKeeper interface {
 	// MakeTwins follows Prepare, and takes dir over. The store is sealed; taken is no later than the reading of the clocks in dir.
 	// After an error Prepare has to be repeated.
@@ -29,12 +29,15 @@ type twinKeeper interface {
 	FollowMemory(a Attempt)
 	// CompareTwins tells why they cannot become what dir describes.
 	CompareTwins(a Attempt, dir string) error
+	// UpdateTwins is Restore for that dump. If they are spoiled, they are gone, and Restore can follow.
+	UpdateTwins(ctx context.Context, a Attempt, dir string, begun func()) (spoiled, err error)
 	// DiscardTwins kills them. Prepare has to be repeated.
 	DiscardTwins(a Attempt) error
 }
 
 type targetTwins struct {
 	stand atomic.Bool
+	count int // of processes
 	made  int // how often
 }
 
@@ -154,8 +157,28 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 		answer.Why = failed.Error()
 		return answer, t.prepareAgain(r.ctx)
 	}
-	answer.Processes = uint32(made)
+	answer.Processes, t.twins.count = uint32(made), made
 	return answer, nil
+}
+
+// restoreOrUpdate leaves the processes of the last dump held.
+func (t *Target) restoreOrUpdate(ctx context.Context, memory *pagestore.Store, begun func()) error {
+	if t.twins.stand.Swap(false) {
+		keeper, _ := optional[twinKeeper](t.cfg.Engine)
+		spoiled, err := failpoint.Get(ctx, failpoint.TargetRestore, func() (error, error) { return keeper.UpdateTwins(ctx, t.attempt, t.images(), begun) })
+		if err != nil {
+			return err
+		}
+		stats := &cluster.MigrationStats{Twins: t.twins.count}
+		if spoiled != nil {
+			t.log.Warn("the processes are restored anew under the freeze", "err", spoiled)
+			stats = &cluster.MigrationStats{NoTwins: spoiled.Error()}
+		}
+		if t.set(func(s *Status) { s.Stats = stats }); spoiled == nil {
+			return nil
+		}
+	}
+	return t.cfg.Engine.Restore(ctx, t.attempt, t.images(), memory, begun)
 }
 
 // followMemory comes after a round for which the container has run.

@@ -158,6 +158,9 @@ func printStages(a *app.Invocation, d Doc) error {
 		{"memory", memoryLine(s)},
 		{"images", cli.HumanSize(s.ImageBytes)},
 	}
+	if line := twinsLine(s); line != "" {
+		figures.Add("twins", line)
+	}
 	if h := d.Health; h.State != "" {
 		figures.Add("health", strings.TrimSuffix(string(h.State)+": "+h.Detail, ": "))
 	}
@@ -176,6 +179,18 @@ func frozenLine(s cluster.MigrationStats) string {
 		line += fmt.Sprintf("; slowed down to %.0f%% of its CPU time before", 100*s.Throttled)
 	}
 	return line
+}
+
+// twinsLine says what came of a stand-by restore; empty if it was turned off.
+func twinsLine(s cluster.MigrationStats) string {
+	line := app.When(s.NoTwins != "", "none: "+s.NoTwins)
+	if s.Twins > 0 {
+		line = fmt.Sprintf("%d processes", s.Twins)
+	}
+	if s.EarlyPause > 0 {
+		line += "; an earlier freeze took " + cli.Millis(s.EarlyPause)
+	}
+	return strings.TrimPrefix(line, "; ")
 }
 
 // wayLine says how the container went, and why so.

@@ -181,7 +181,7 @@ func decodeSide(m *vzpb.MigrationReport) (SideReport, error) {
 		if err := json.Unmarshal(m.StatsJson, &s.Stats); err != nil {
 			return SideReport{}, fmt.Errorf("stats_json: %w", err)
 		}
-		s.Stats.IdentityWarning = record.ClipText(s.Stats.IdentityWarning)
+		s.Stats.IdentityWarning, s.Stats.NoTwins = record.ClipText(s.Stats.IdentityWarning), record.ClipText(s.Stats.NoTwins)
 	}
 	if len(m.Stages) > 200 {
 		return SideReport{}, fmt.Errorf("%d stages", len(m.Stages))

@@ -10,18 +10,18 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
 )
 
-// Twins tells why the target is not to restore the container from an early dump.
-func (m memoryAndSleepers) Twins() error {
+// Twins tells whether the target is to restore the container from an early dump, and then why it cannot.
+func (m memoryAndSleepers) Twins() (wanted bool, obstacle error) {
 	s := m.dumper
 	switch spec := s.c.Spec; {
 	case !hostconfig.MakesTwins() || slices.Contains(turnedOff(), twins.Feature):
-		return errors.New("they are turned off")
+		return false, nil
 	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
-		return errors.New("the target's agent or CRIU is too old")
+		return true, errors.New("the target's agent or CRIU is too old")
 	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.Devices) > 0:
-		return errors.New("they would open shared storage, a bind mount or a device while the container uses it")
+		return true, errors.New("they would open shared storage, a bind mount or a device while the container uses it")
 	}
-	return nil
+	return true, nil
 }
 
 // Resume is [Dumper.Resume].

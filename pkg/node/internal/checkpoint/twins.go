@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +24,7 @@ import (
 const stepUpdate failpoint.Step = "host.twins-update"
 
 // ErrSpoiled says that twins could not be brought up to date after all. The same images can still be restored.
-var ErrSpoiled = errors.New("the twins are of no use")
+var ErrSpoiled = errors.New("their update has failed")
 
 // standing is the twins that a [Restorer] holds.
 type standing struct {
@@ -121,11 +122,11 @@ func (t *Restorer) CompareTwins(dir string) error {
 func (t *Restorer) UpdateTwins(ctx context.Context, dir string, begun func()) error {
 	s := t.twins
 	if s.update == nil {
-		return errors.Join(ErrSpoiled, errors.New("they were not compared with this dump"))
+		return errors.New("the twins were not compared with this dump")
 	}
 	begun()
 	if err := failpoint.Do(ctx, stepUpdate, func() error { return t.applyUpdate(ctx, dir) }); err != nil {
-		return errors.Join(ErrSpoiled, err)
+		return fmt.Errorf("%w: %w", ErrSpoiled, err)
 	}
 	t.twins = nil
 	return errors.Join(t.audit(ctx), s.endHeadroom())

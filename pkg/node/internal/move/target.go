@@ -81,9 +81,6 @@ func (e *Engine) AwaitMemory(ctx context.Context, a migrate.Attempt) error {
 // Restore implements [migrate.TargetEngine].
 func (e *Engine) Restore(ctx context.Context, a migrate.Attempt, dir string, memory *pagestore.Store, begun func()) error {
 	defer e.copies.Lock(a.Container.CTID)()
-	if over, err := e.restoreTwins(ctx, a, dir, begun); over {
-		return err
-	}
 	t, err := e.prepare(ctx, a, nil)
 	if err != nil {
 		return failed("restore", a, err)

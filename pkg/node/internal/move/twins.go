@@ -44,6 +44,21 @@ func (k twinKeeper) CompareTwins(a migrate.Attempt, dir string) error {
 	return errNoTwins
 }
 
+func (k twinKeeper) UpdateTwins(ctx context.Context, a migrate.Attempt, dir string, begun func()) (spoiled, err error) {
+	defer k.e.copies.Lock(a.Container.CTID)()
+	t, _ := k.e.target(a)
+	if t == nil || !t.HasTwins() {
+		return nil, errNoTwins
+	}
+	if err = t.UpdateTwins(ctx, dir, begun); err == nil {
+		return nil, nil
+	}
+	if ended := k.e.endRestore(a, t); ended != nil || ctx.Err() != nil || !errors.Is(err, checkpoint.ErrSpoiled) {
+		return nil, errors.Join(failed("restore", a, classified(ctx, err)), ended)
+	}
+	return err, nil
+}
+
 func (k twinKeeper) DiscardTwins(a migrate.Attempt) error {
 	defer k.e.copies.Lock(a.Container.CTID)()
 	if t, _ := k.e.target(a); t != nil {
@@ -59,18 +74,3 @@ func (e *Engine) endRestore(a migrate.Attempt, t *checkpoint.Restorer) error {
 	return e.boxes.Clean(a.Container.CTID)
 }
 
-// restoreTwins tells whether the restore is over. If not, there are no twins any more.
-func (e *Engine) restoreTwins(ctx context.Context, a migrate.Attempt, dir string, begun func()) (over bool, err error) {
-	t, _ := e.target(a)
-	if t == nil || !t.HasTwins() {
-		return false, nil
-	}
-	if err = t.UpdateTwins(ctx, dir, begun); err == nil {
-		return true, nil
-	}
-	if ended := e.endRestore(a, t); ended != nil || ctx.Err() != nil || !errors.Is(err, checkpoint.ErrSpoiled) {
-		return true, errors.Join(failed("restore", a, classified(ctx, err)), ended)
-	}
-	e.logOf(a).Warn("the processes are restored anew under the freeze", "err", err)
-	return false, nil
-}

@@ -17,6 +17,7 @@ import (
 	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/seccomp"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/tty"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
@@ -139,12 +140,31 @@ func (d *dump) readShared(name string) (err error) {
 	case "timens":
 		d.clocks[name] = &timens.TimensEntry{}
 		err = d.decode(name, d.clocks[name])
+	case "tty-info":
+		d.rest[name], err = d.readTerminals(name)
 	case "pagemap-shmem":
 		d.segments[number], err = d.readPages(name)
 	default:
 		d.rest[name], err = os.ReadFile(filepath.Join(d.dir, name))
 	}
 	return err
+}
+
+// readTerminals encodes them anew, without the control characters that CRIU has not filled in.
+func (d *dump) readTerminals(name string) (raw []byte, err error) {
+	const filled = 8
+	all, err := entries(d, name, &tty.TtyInfoEntry{})
+	for _, e := range all {
+		for _, settings := range []*tty.TermiosEntry{e.Termios, e.TermiosLocked} {
+			if settings != nil {
+				settings.CCc = settings.CCc[:min(filled, len(settings.CCc))]
+			}
+		}
+		if err == nil {
+			raw, err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(raw, e)
+		}
+	}
+	return raw, err
 }
 
 func entries[M proto.Message](d *dump, name string, entry M) ([]M, error) {

@@ -75,6 +75,7 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 		to.Lost, to.MemoryLost, to.NotStarted = s.Lost, s.MemoryLost, s.NotStarted
 	}
 	to.IdentityWarning = cmp.Or(s.IdentityWarning, to.IdentityWarning)
+	to.Twins, to.NoTwins, to.EarlyPause = max(to.Twins, s.Twins), cmp.Or(s.NoTwins, to.NoTwins), max(to.EarlyPause, s.EarlyPause)
 	if s.Frozen > 0 {
 		to.Frozen = s.Frozen // measured with one clock
 	}
