@@ -11,7 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
-// TestMeddling has programs run, and be changed by another process, between the dump ahead and the freeze.
+// TestMeddling has programs run, and be changed by another process, between the dump ahead or the early dump, and the freeze.
 func TestMeddling(t *testing.T) {
 	for seed := *first; seed < *first+*meddled; seed++ {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
@@ -22,12 +22,20 @@ func TestMeddling(t *testing.T) {
 	}
 }
 
+// meanwhile is when nothing but the last dump is left to do.
+func meanwhile() failpoint.Point {
+	if os.Getenv("VZCLUSTER_STANDBY") == "1" {
+		return failpoint.Step("source.resume").After()
+	}
+	return failpoint.Journal("source", "freezing").Before()
+}
+
 func (g guest) travelMeddled() (outcome, string) {
 	ct, err := c.Container(g.t.Context(), g.name)
 	harness.Check(g.t, err)
 	dir, err := c.Lab.RunPath("n1", trapDir)
 	harness.Check(g.t, err)
-	trap, err := failpoint.Dir(dir).Arm(failpoint.Journal("source", "freezing").Before(), ct.CTID, 1, failpoint.Hold)
+	trap, err := failpoint.Dir(dir).Arm(meanwhile(), ct.CTID, 1, failpoint.Hold)
 	harness.Check(g.t, err)
 	file := func(name string) string { return c.Lab.DiskPath("n1", "private/"+ct.CTID+"/g/"+name) } // nobody may enter by then
 	done := make(chan error, 1)

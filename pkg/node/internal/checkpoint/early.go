@@ -18,7 +18,7 @@ func (m memoryAndSleepers) Twins() (wanted bool, obstacle error) {
 		return false, nil
 	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
 		return true, errors.New("the target's agent or CRIU is too old")
-	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.Devices) > 0:
+	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.HostDevices()) > 0:
 		return true, errors.New("they would open shared storage, a bind mount or a device while the container uses it")
 	}
 	return true, nil

@@ -126,6 +126,12 @@ func (t *Restorer) UpdateTwins(ctx context.Context, dir string, begun func()) er
 	}
 	begun()
 	if err := failpoint.Do(ctx, stepUpdate, func() error { return t.applyUpdate(ctx, dir) }); err != nil {
+		if errors.Is(err, twins.ErrOrder) && ctx.Err() == nil {
+			s.Close()
+			t.worker.Kill()
+			err = errors.Join(err, <-t.result) // with the end of its log
+			t.result <- nil                    // for End
+		}
 		return fmt.Errorf("%w: %w", ErrSpoiled, err)
 	}
 	t.twins = nil

@@ -25,6 +25,19 @@ func DecodeWithout(raw []byte, entry proto.Message, fields ...Field) error {
 	return err
 }
 
+// DecodeFirst decodes the first entry of an image, and returns what follows it.
+func DecodeFirst(raw []byte, entry proto.Message) (rest []byte, err error) {
+	return decodeNext(raw[min(headerSize(raw), len(raw)):], entry)
+}
+
+func decodeNext(raw []byte, entry proto.Message) (rest []byte, err error) {
+	if len(raw) < 4 || uint64(len(raw)-4) < uint64(binary.LittleEndian.Uint32(raw)) {
+		return nil, errDamaged
+	}
+	end := 4 + int(binary.LittleEndian.Uint32(raw))
+	return raw[end:], proto.Unmarshal(raw[4:end], entry)
+}
+
 // Record is an entry with the raw data that follows it.
 type Record[M proto.Message] struct {
 	Entry M
@@ -34,14 +47,11 @@ type Record[M proto.Message] struct {
 // Records decodes an image of such. size tells how much data an entry has. A missing image, nil, has none.
 func Records[M proto.Message](raw []byte, entry M, size func(M) uint32) (all []Record[M], err error) {
 	for raw = raw[min(headerSize(raw), len(raw)):]; len(raw) > 0; {
-		if len(raw) < 4 || uint64(len(raw)-4) < uint64(binary.LittleEndian.Uint32(raw)) {
-			return nil, errDamaged
-		}
-		m, end := entry.ProtoReflect().New().Interface().(M), 4+int(binary.LittleEndian.Uint32(raw))
-		if err := proto.Unmarshal(raw[4:end], m); err != nil {
+		m := entry.ProtoReflect().New().Interface().(M)
+		if raw, err = decodeNext(raw, m); err != nil {
 			return nil, err
 		}
-		if raw = raw[end:]; uint64(len(raw)) < uint64(size(m)) {
+		if uint64(len(raw)) < uint64(size(m)) {
 			return nil, errDamaged
 		}
 		all, raw = append(all, Record[M]{m, raw[:size(m)]}), raw[size(m):]

@@ -3,6 +3,7 @@ package twins
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 
@@ -25,6 +26,9 @@ const (
 
 	socketName = "twins.socket"
 )
+
+// ErrOrder says that CRIU has ended, or is about to.
+var ErrOrder = errors.New("criu has not carried out the order")
 
 type order struct {
 	What, TID      int32
@@ -49,7 +53,7 @@ func (h holder) order(what int32, tid int, data []byte, words ...uint64) (int64,
 		err = unix.Errno(o.Failed)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("order %d to criu: %w", what, err)
+		return 0, fmt.Errorf("%w %d: %w", ErrOrder, what, err)
 	}
 	return o.Result, nil
 }

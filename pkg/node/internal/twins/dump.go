@@ -12,6 +12,7 @@ import (
 	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fs"
+	ghost_file "github.com/checkpoint-restore/go-criu/v7/crit/images/ghost-file"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/mm"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
 	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
@@ -105,7 +106,8 @@ func readDump(dir string, skip func(pid int) bool, foreign func(name string) boo
 func kindOf(name string) (kind string, number uint64) {
 	kind = strings.TrimSuffix(name, ".img")
 	if at := strings.LastIndexByte(kind, '-'); at > 0 {
-		if number, err := strconv.ParseUint(kind[at+1:], 10, 64); err == nil {
+		number, err := strconv.ParseUint(kind[at+1:], 10, 64)
+		if err == nil || kind[:at] == "tcp-stream" || kind[:at] == "ghost-file" { // theirs is hexadecimal
 			return kind[:at], number
 		}
 	}
@@ -140,6 +142,8 @@ func (d *dump) readShared(name string) (err error) {
 	case "timens":
 		d.clocks[name] = &timens.TimensEntry{}
 		err = d.decode(name, d.clocks[name])
+	case "ghost-file":
+		d.rest[name], err = d.readDeleted(name)
 	case "tty-info":
 		d.rest[name], err = d.readTerminals(name)
 	case "pagemap-shmem":
@@ -167,6 +171,21 @@ func (d *dump) readTerminals(name string) (raw []byte, err error) {
 	return raw, err
 }
 
+// readDeleted leaves out the time of the last access, which is that of the dump before.
+func (d *dump) readDeleted(name string) ([]byte, error) {
+	raw, err := os.ReadFile(filepath.Join(d.dir, name))
+	if err != nil {
+		return nil, err
+	}
+	var head ghost_file.GhostFileEntry
+	content, err := criuimg.DecodeFirst(raw, &head)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	head.Atim = nil
+	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(content, &head)
+}
+
 func entries[M proto.Message](d *dump, name string, entry M) ([]M, error) {
 	img, err := criuimg.Open(filepath.Join(d.dir, name), entry)
 	if err != nil {
@@ -191,10 +210,14 @@ func image(kind string, number int) string { return kind + "-" + strconv.Itoa(nu
 
 func (d *dump) readProcess(e *pstree.PstreeEntry) (p *process, err error) {
 	p = &process{pid: int(e.GetPid())}
-	if len(e.Threads) == 0 || e.Threads[0] != e.GetPid() {
+	threads := e.Threads
+	if len(threads) < 2 { // that of a zombie has no id
+		threads = []uint32{e.GetPid()}
+	}
+	if threads[0] != e.GetPid() {
 		return nil, fmt.Errorf("process %d has no main thread", p.pid)
 	}
-	for _, id := range e.Threads {
+	for _, id := range threads {
 		t := thread{int(id), &criu_core.CoreEntry{}}
 		if err := d.decode(image("core", t.id), t.core, vectorRegisters); err != nil {
 			return nil, err
