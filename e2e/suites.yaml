@@ -288,6 +288,32 @@ suites:
     packages: [./e2e/fidelity]
     needs: [failpoints]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: twins
+    minutes: 4
+    load: waits
+    packages: [./e2e/fidelity]
+    tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget]
+    env: [VZCLUSTER_STANDBY=1]
+    needs: [failpoints]
+    guards: [pkg/node/internal/twins, third_party/criu/patches]
+  - name: twins-cases
+    minutes: 2.7
+    load: waits
+    packages: [./e2e/fidelity]
+    again: true
+    tests: [TestCarried]
+    env: [VZCLUSTER_STANDBY=1]
+    needs: [failpoints]
+    guards: [pkg/node/internal/twins]
+  - name: twins-programs
+    minutes: 6
+    load: waits
+    packages: [./e2e/generated]
+    again: true
+    tests: [TestPrograms, TestMeddling]
+    env: [VZCLUSTER_STANDBY=1]
+    needs: [failpoints, debian-12-systemd]
+    guards: [pkg/node/internal/twins]
   - name: census
     minutes: 6
     load: waits

@@ -62,12 +62,17 @@ func (g gated) open() {
 }
 
 // migrateWith calls meanwhile when the source has come to a point and acted, and returns how the migration has ended.
-func (g *guest) migrateWith(at failpoint.Point, action string, meanwhile func()) harness.Result {
-	trap := g.trap(g.node, at, action)
+func (g *guest) migrateWith(at failpoint.Point, action string, meanwhile func(), args ...string) harness.Result {
+	return g.migrateAt(g.node, at, action, meanwhile, args...)
+}
+
+// migrateAt is migrateWith for a point of either node.
+func (g *guest) migrateAt(node string, at failpoint.Point, action string, meanwhile func(), args ...string) harness.Result {
+	trap := g.trap(node, at, action)
 	defer trap.Release()
 	ended := make(chan harness.Result, 1)
 	go func() {
-		r, err := c.CLI(g.t.Context(), "migrate", g.name, "--to", g.destination)
+		r, err := c.CLI(g.t.Context(), append([]string{"migrate", g.name, "--to", g.destination}, args...)...)
 		if err != nil {
 			r = harness.Result{Code: -1, Stderr: err.Error()}
 		}
@@ -158,20 +163,22 @@ func TestSignalsDuringTheDumpAhead(t *testing.T) {
 	g.finish(g.fixtures...)
 }
 
+// awaitSleeper is for a guest with the case alone_in_epoll, which is still in its call.
+func (g *guest) awaitSleeper(after string) {
+	g.t.Helper()
+	harness.Await(g.t, g.t.Context(), "the sleeper after "+after, func() error {
+		out, err := c.Must(g.t.Context(), "exec", g.name, "--", "sh", "-c", "cat /cases/*.out; grep -e ^State -e ^TracerPid /proc/$(pidof cases)/status")
+		if want := "ready\nState:\tS (sleeping)\nTracerPid:\t0"; err == nil && strings.TrimSpace(out) != want {
+			err = fmt.Errorf("%q, want %q", out, want)
+		}
+		return err
+	})
+}
+
 // TestFaultsDuringTheDumpAhead has a call that any stop ends with EINTR.
 func TestFaultsDuringTheDumpAhead(t *testing.T) {
 	g := newQuietGuest(t)
 	g.start("alone_in_epoll")
-	unharmed := func(after string) {
-		t.Helper()
-		harness.Await(t, t.Context(), "the sleeper after "+after, func() error {
-			out, err := c.Must(t.Context(), "exec", g.name, "--", "sh", "-c", "cat /cases/*.out; grep ^State /proc/$(pidof cases)/status")
-			if want := "ready\nState:\tS (sleeping)"; err == nil && strings.TrimSpace(out) != want {
-				err = fmt.Errorf("%q, want %q", out, want)
-			}
-			return err
-		})
-	}
 	restart := func() {
 		began := len(g.counts("dumped ahead"))
 		harness.Await(t, t.Context(), "the agent's return", func() error {
@@ -198,6 +205,6 @@ func TestFaultsDuringTheDumpAhead(t *testing.T) {
 			t.Fatalf("%s at %s: %+v", f.action, f.at, r)
 		}
 		g.node, g.destination = g.destination, lab.NextNode(g.destination, 3)
-		unharmed(fmt.Sprint(f.action, " at ", f.at))
+		g.awaitSleeper(fmt.Sprint(f.action, " at ", f.at))
 	}
 }

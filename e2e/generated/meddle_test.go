@@ -25,7 +25,7 @@ func TestMeddling(t *testing.T) {
 // meanwhile is when nothing but the last dump is left to do.
 func meanwhile() failpoint.Point {
 	if os.Getenv("VZCLUSTER_STANDBY") == "1" {
-		return failpoint.Step("source.resume").After()
+		return failpoint.Step("host.twins-resume").After()
 	}
 	return failpoint.Journal("source", "freezing").Before()
 }

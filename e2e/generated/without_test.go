@@ -14,7 +14,7 @@ import (
 // stateless are the patches and units that carry no state of a container.
 var stateless = strings.Fields(`light-forks prepared wait-to-seize vfork shown-pages shown-mappings ready-segments populate join-time inherited-memory hold hidden-segments
 	hidden-files small-archives skip-conntrack few-commands few-injections few-pages few-lookups text-in-place finish-together direct-mounts
-	usual-buffers shared-filter kept-mounts prepared-mounts prepared-namespaces dump-ahead`)
+	usual-buffers shared-filter kept-mounts prepared-mounts prepared-namespaces dump-ahead twins`)
 
 // elsewhere are those whose loss no program here can show, and the reason.
 var elsewhere = map[string]string{

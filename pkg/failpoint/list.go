@@ -33,7 +33,7 @@ var steps = map[string][]Step{
 
 		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostAdopt, HostKill, HostRetire, HostFill,
 		"host.ahead-mend", "host.ahead-dump", // of package ahead
-		"source.resume", "source.fit", "target.twins", "target.compare", "host.twins-update", // of a stand-by restore
+		"host.twins-resume", "host.twins-fit", "host.twins-make", "host.twins-compare", "host.twins-update", // of a stand-by restore
 		HostCapture, HostArchive, HostResume,
 		ReplicaSend, ReplicaShip, ReplicaApply, ReplicaSync, ReplicaCommit, ReplicaRollback,
 	},

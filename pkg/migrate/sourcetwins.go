@@ -17,8 +17,8 @@ import (
 
 // Steps for tests of faults.
 const (
-	stepResume failpoint.Step = "source.resume"
-	stepFit    failpoint.Step = "source.fit"
+	stepResume failpoint.Step = "host.twins-resume"
+	stepFit    failpoint.Step = "host.twins-fit"
 )
 
 // resumer is an optional interface of a [memory.Source], whose engine can dump the container more than once.

@@ -16,8 +16,8 @@ import (
 
 // Steps for tests of faults.
 const (
-	stepTwins   failpoint.Step = "target.twins"
-	stepCompare failpoint.Step = "target.compare"
+	stepTwins   failpoint.Step = "host.twins-make"
+	stepCompare failpoint.Step = "host.twins-compare"
 )
 
 // twinKeeper is an optional extension of a target's engine. Twins are processes that are restored from an early dump, and held (R2).

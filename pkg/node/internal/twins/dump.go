@@ -122,6 +122,11 @@ func (d *dump) readShared(name string) (err error) {
 	case "stats-dump", "inventory", "cgroup": // the first two tell of the dump itself. CRIU restores no cgroups
 	case "pstree":
 		d.tree, err = entries(d, name, &pstree.PstreeEntry{})
+		for _, e := range d.tree {
+			if len(e.Threads) < 2 { // CRIU does not fill in that of a zombie
+				e.Threads = []uint32{e.GetPid()}
+			}
+		}
 	case "files":
 		var all []*fdinfo.FileEntry
 		all, err = entries(d, name, &fdinfo.FileEntry{})
@@ -210,14 +215,10 @@ func image(kind string, number int) string { return kind + "-" + strconv.Itoa(nu
 
 func (d *dump) readProcess(e *pstree.PstreeEntry) (p *process, err error) {
 	p = &process{pid: int(e.GetPid())}
-	threads := e.Threads
-	if len(threads) < 2 { // that of a zombie has no id
-		threads = []uint32{e.GetPid()}
-	}
-	if threads[0] != e.GetPid() {
+	if e.Threads[0] != e.GetPid() {
 		return nil, fmt.Errorf("process %d has no main thread", p.pid)
 	}
-	for _, id := range threads {
+	for _, id := range e.Threads {
 		t := thread{int(id), &criu_core.CoreEntry{}}
 		if err := d.decode(image("core", t.id), t.core, vectorRegisters); err != nil {
 			return nil, err

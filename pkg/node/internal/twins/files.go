@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"unsafe"
@@ -129,7 +130,9 @@ func (u *Update) compareFiles() error {
 		named[pair[1]] = named[pair[1]] || err == nil
 	}
 	for id, f := range u.last.files {
-		if _, paired := u.pairs.early[id]; !paired && !named[id] && !slices.Contains(u.connections, id) {
+		_, connection := slices.BinarySearch(u.connections, id)
+		unused := strings.HasPrefix(path.Base(f.GetReg().GetName()), "link_remap.") // the source has put another name in its place
+		if _, paired := u.pairs.early[id]; !paired && !named[id] && !connection && !unused {
 			return fmt.Errorf("%s is new", describe(f))
 		}
 	}

@@ -1,0 +1,355 @@
+/* A process changes after its twin was made from the early dump. See twins_test.go. */
+#include "case.h"
+#include <pthread.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/mount.h>
+#include <sys/syscall.h>
+#include <sys/shm.h>
+#include <sys/time.h>
+#include <sys/timerfd.h>
+#include <time.h>
+
+#define PAGE 4096L
+#define RW (PROT_READ | PROT_WRITE)
+
+static void tell(const char *word)
+{
+	char path[64];
+
+	snprintf(path, sizeof path, "/gate/%s.%d", word, getpid());
+	SYS(mknod(path, S_IFREG | 0666, 0));
+}
+
+/* Returns after the early dump. */
+static void early(void)
+{
+	tell("asleep");
+	while (access("/gate/open", F_OK))
+		usleep(20000);
+}
+
+/* The last dump comes during this. */
+static void last(void)
+{
+	tell("changed");
+	migration();
+}
+
+static char *map(long pages, int flags, int fd, char fill)
+{
+	char *at = (char *)SYS(mmap(NULL, pages * PAGE, RW, flags | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0));
+
+	return fill ? memset(at, fill, pages * PAGE) : at;
+}
+
+static int all(const char *at, long pages, char value) { return at[0] == value && !memcmp(at, at + 1, pages * PAGE - 1); }
+
+static int file(const char *name, long pages, char fill)
+{
+	int fd = SYS(open(name, O_RDWR | O_CREAT, 0600));
+	char page[PAGE];
+
+	memset(page, fill, PAGE);
+	while (pages--)
+		SYS(write(fd, page, PAGE));
+	return fd;
+}
+
+static long deep(int levels)
+{
+	volatile char frame[PAGE];
+
+	frame[0] = frame[PAGE - 1] = levels;
+	return levels ? deep(levels - 1) + frame[PAGE - 1] : (last(), 0);
+}
+
+FIXTURE(fits_mappings)
+{
+	char *room = map(64, MAP_PRIVATE, -1, 'r'), *cut = map(8, MAP_PRIVATE, -1, 'c'), *copy = map(2, MAP_PRIVATE, file("f", 2, 'f'), 0), *heap, *fresh;
+
+	SYS(munmap(room + 8 * PAGE, 56 * PAGE));
+	copy[PAGE] = 'x';
+	early();
+	CHECK(mremap(room, 8 * PAGE, 32 * PAGE, 0) == room);
+	memset(room + 8 * PAGE, 'g', 24 * PAGE);
+	SYS(munmap(cut + 2 * PAGE, PAGE));
+	SYS(mprotect(cut + 4 * PAGE, PAGE, PROT_READ));
+	SYS(madvise(cut + 6 * PAGE, PAGE, MADV_DONTNEED));
+	memset(copy, 0, PAGE);
+	SYS(madvise(copy + PAGE, PAGE, MADV_DONTNEED));
+	heap = memset((char *)SYS(sbrk(40 * PAGE)), 'h', 40 * PAGE);
+	fresh = map(1000, MAP_PRIVATE, -1, 'n');
+	CHECK(deep(100) == 5050);
+	CHECK(all(room, 8, 'r') && all(room + 8 * PAGE, 24, 'g') && all(fresh, 1000, 'n') && all(heap, 40, 'h'));
+	CHECK(msync(cut + 2 * PAGE, PAGE, MS_ASYNC) && errno == ENOMEM);
+	CHECK(all(cut + 4 * PAGE, 1, 'c') && getcwd(cut + 4 * PAGE, PAGE) == NULL && all(cut + 6 * PAGE, 1, 0));
+	CHECK(all(copy, 1, 0) && all(copy + PAGE, 1, 'f'));
+	CHECK((char *)SYS(syscall(SYS_brk, 0)) == heap + 40 * PAGE);
+	CHECK(all((char *)SYS(mremap(room, 32 * PAGE, 2000 * PAGE, MREMAP_MAYMOVE)), 8, 'r')); /* it is one mapping */
+}
+
+FIXTURE(fits_shared_memory)
+{
+	int memfd = SYS(memfd_create("m", 0)), large = file("/dev/shm/large", 100, 'l'), small = file("/dev/shm/small", 1, 's'), inside;
+	char *anonymous = map(600, MAP_SHARED, -1, 0), *sysv = (char *)SYS(shmat(SYS(shmget(IPC_PRIVATE, 4 * PAGE, 0600)), NULL, 0)), text[8] = "";
+
+	SYS(ftruncate(memfd, 2 * PAGE));
+	put(memfd, "before");
+	SYS(mkdir("tmp", 0700));
+	SYS(mount("tmpfs", "tmp", "tmpfs", 0, ""));
+	inside = file("tmp/f", 1, 'i');
+	memset(anonymous, 'a', 2 * PAGE);
+	sysv[0] = 'v';
+	early();
+	SYS(madvise(anonymous, PAGE, MADV_REMOVE));
+	memset(anonymous + PAGE, 'b', 599 * PAGE);
+	memset(sysv, 'w', 4 * PAGE);
+	SYS(pwrite(memfd, "after!", 6, 0));
+	SYS(pwrite(large, "middle", 6, 50 * PAGE));
+	put(large, "more");
+	SYS(ftruncate(small, 3));
+	put(inside, "end");
+	last();
+	CHECK(all(anonymous, 1, 0) && all(anonymous + PAGE, 599, 'b') && all(sysv, 4, 'w'));
+	CHECK(pread(memfd, text, 6, 0) == 6 && !strcmp(text, "after!"));
+	CHECK(pread(large, text, 6, 50 * PAGE) == 6 && !strcmp(text, "middle"));
+	CHECK(pread(large, text, 8, 100 * PAGE - 1) == 5 && !memcmp(text, "lmore", 5));
+	CHECK(pread(small, text, 8, 0) == 3 && pread(inside, text, 8, PAGE - 1) == 4 && !memcmp(text, "iend", 4));
+}
+
+static void watch(int set, int how, int fd, int data)
+{
+	SYS(epoll_ctl(set, how, fd, &(struct epoll_event){ EPOLLIN, { .u64 = data } }));
+}
+
+FIXTURE(fits_descriptors)
+{
+	int log = file("log", 1, 'l'), closed = file("closed", 1, 'c'), counter = SYS(eventfd(3, 0)), set = SYS(epoll_create(1)), pipes[2], quiet[2];
+	struct epoll_event fired[4];
+	eventfd_t count;
+	char text[4];
+
+	SYS(pipe(pipes));
+	SYS(pipe(quiet));
+	put(pipes[1], "old");
+	watch(set, EPOLL_CTL_ADD, counter, 1);
+	watch(set, EPOLL_CTL_ADD, quiet[0], 2);
+	early();
+	put(log, "new");
+	SYS(dup2(log, 100));
+	SYS(close(closed));
+	SYS(unlink("closed"));
+	SYS(fcntl(log, F_SETFD, FD_CLOEXEC));
+	SYS(fcntl(quiet[0], F_SETFL, O_NONBLOCK));
+	SYS(eventfd_write(counter, 4));
+	CHECK(got(pipes[0], "old"));
+	put(pipes[1], "young");
+	watch(set, EPOLL_CTL_DEL, counter, 0);
+	watch(set, EPOLL_CTL_ADD, pipes[0], 3);
+	last();
+	CHECK(lseek(100, 1, SEEK_CUR) == PAGE + 4 && lseek(log, 0, SEEK_CUR) == PAGE + 4);
+	CHECK(pread(log, text, 4, PAGE) == 3 && fcntl(closed, F_GETFD) < 0 && fcntl(log, F_GETFD) == FD_CLOEXEC && fcntl(100, F_GETFD) == 0);
+	CHECK(read(quiet[0], text, 1) < 0 && errno == EAGAIN && !eventfd_read(counter, &count) && count == 7);
+	CHECK(epoll_wait(set, fired, 4, 0) == 1 && fired[0].data.u64 == 3 && got(pipes[0], "young"));
+}
+
+FIXTURE(fits_connections)
+{
+	int listener = bound(SOCK_STREAM, "127.0.0.1", 0), port = port_of(listener), set = SYS(epoll_create(1)), client, server, waiting;
+	int old_client = connected(SOCK_STREAM, "127.0.0.1", port), old_server = accepted(listener);
+	struct epoll_event fired;
+
+	put(old_client, "old");
+	early();
+	CHECK(got(old_server, "old"));
+	put(old_server, "answer");
+	client = connected(SOCK_STREAM, "127.0.0.1", port);
+	server = accepted(listener);
+	waiting = connected(SOCK_STREAM, "127.0.0.1", port);
+	set_option(server, SOL_TCP, TCP_NODELAY, 1);
+	watch(set, EPOLL_CTL_ADD, server, 1);
+	put(client, "new");
+	last();
+	CHECK(epoll_wait(set, &fired, 1, 0) == 1 && got(server, "new") && get_option(server, SOL_TCP, TCP_NODELAY) && got(old_client, "answer"));
+	put(server, "back");
+	put(accepted(listener), "late");
+	CHECK(got(client, "back") && got(waiting, "late"));
+}
+
+static double now(clockid_t clock)
+{
+	struct timespec t;
+
+	clock_gettime(clock, &t);
+	return t.tv_sec + t.tv_nsec / 1e9;
+}
+
+static void *tick(void *went_back)
+{
+	for (double before = 0, t;; before = t, usleep(200))
+		if ((t = now(CLOCK_MONOTONIC)) < before)
+			*(volatile int *)went_back = 1;
+	return NULL;
+}
+
+FIXTURE(fits_timers_and_signals)
+{
+	int fd = SYS(timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK));
+	static int went_back;
+	struct itimerspec left;
+	struct itimerval real;
+	siginfo_t info;
+	pthread_t ticker;
+	sigset_t set;
+	timer_t timer;
+	double due;
+
+	sigfillset(&set);
+	SYS(sigprocmask(SIG_BLOCK, &set, NULL));
+	CHECK(!pthread_create(&ticker, NULL, tick, &went_back));
+	SYS(timer_create(CLOCK_MONOTONIC, NULL, &timer));
+	SYS(timerfd_settime(fd, 0, &(struct itimerspec){ { 0, 1000000 }, { 0, 1000000 } }, NULL)); /* a twin must not count these */
+	SYS(sigqueue(getpid(), SIGUSR1, (union sigval){ 1 }));
+	early();
+	CHECK(sigwaitinfo(&set, &info) == SIGUSR1);
+	SYS(sigqueue(getpid(), SIGRTMIN, (union sigval){ 2 }));
+	CHECK(!pthread_sigqueue(pthread_self(), SIGCONT, (union sigval){ 3 }));
+	sigdelset(&set, SIGHUP);
+	SYS(sigprocmask(SIG_SETMASK, &set, NULL));
+	due = (long)now(CLOCK_MONOTONIC) + 1000;
+	SYS(timerfd_settime(fd, TFD_TIMER_ABSTIME, &(struct itimerspec){ .it_value = { due } }, NULL));
+	SYS(timer_settime(timer, 0, &(struct itimerspec){ { 7 }, { 2000 } }, NULL));
+	SYS(setitimer(ITIMER_REAL, &(struct itimerval){ .it_value = { 3000 } }, NULL));
+	last();
+	CHECK(!went_back && read(fd, &left, 8) < 0);
+	SYS(timerfd_gettime(fd, &left));
+	due -= now(CLOCK_MONOTONIC) + left.it_value.tv_sec + left.it_value.tv_nsec / 1e9;
+	CHECK(due > -1 && due < 1);
+	CHECK(!timer_gettime(timer, &left) && left.it_interval.tv_sec == 7 && left.it_value.tv_sec > 1800 && left.it_value.tv_sec < 2000);
+	CHECK(!getitimer(ITIMER_REAL, &real) && real.it_value.tv_sec > 2800 && real.it_value.tv_sec < 3000);
+	CHECK(sigwaitinfo(&set, &info) == SIGCONT && info.si_value.sival_int == 3);
+	CHECK(sigwaitinfo(&set, &info) == SIGRTMIN && info.si_value.sival_int == 2 && info.si_pid == getpid());
+	CHECK(sigtimedwait(&set, &info, &(struct timespec){}) < 0 && !sigprocmask(SIG_BLOCK, NULL, &set) && !sigismember(&set, SIGHUP));
+}
+
+static pthread_mutex_t *robust(void)
+{
+	pthread_mutex_t *m = (pthread_mutex_t *)map(1, MAP_SHARED, file("mutex", 1, 0), 0);
+	pthread_mutexattr_t a;
+
+	pthread_mutexattr_init(&a);
+	pthread_mutexattr_setpshared(&a, PTHREAD_PROCESS_SHARED);
+	pthread_mutexattr_setrobust(&a, PTHREAD_MUTEX_ROBUST);
+	CHECK(!pthread_mutex_init(m, &a));
+	return m;
+}
+
+FIXTURE(fits_robust_mutex)
+{
+	pthread_mutex_t *m = robust();
+	int bell[2];
+	pid_t owner;
+
+	SYS(pipe(bell));
+	if (!(owner = SYS(fork()))) {
+		CHECK(got(bell[0], "lock") && !pthread_mutex_lock(m) && got(bell[0], "end"));
+		_exit(0);
+	}
+	early();
+	put(bell[1], "lock");
+	while (!m->__data.__lock)
+		usleep(1000);
+	last();
+	CHECK(pthread_mutex_trylock(m) == EBUSY);
+	put(bell[1], "end");
+	CHECK(waitpid(owner, NULL, 0) == owner && pthread_mutex_trylock(m) == EOWNERDEAD);
+}
+
+/* The end of the discarded twin must not release the mutex. */
+FIXTURE(unfit_directory)
+{
+	pthread_mutex_t *m = robust();
+	char path[64];
+
+	early();
+	CHECK(!pthread_mutex_lock(m));
+	SYS(chdir("/gate"));
+	last();
+	CHECK(!strcmp(getcwd(path, sizeof path), "/gate") && m->__data.__lock == getpid());
+}
+
+static void handler(int signal) {}
+
+FIXTURE(unfit_handler)
+{
+	early();
+	signal(SIGUSR1, handler);
+	last();
+	CHECK(signal(SIGUSR1, SIG_DFL) == handler);
+}
+
+FIXTURE(unfit_child)
+{
+	pid_t child;
+
+	early();
+	child = CHILD();
+	last();
+	SYS(kill(child, SIGKILL));
+}
+
+/* Both dumps name the same path. */
+FIXTURE(unfit_replaced_file)
+{
+	int fd = file("f", 1, 'o');
+	char c;
+
+	early();
+	SYS(unlink("f"));
+	SYS(mkdir("f", 0700)); /* so that the copy cannot take the new file for the old one */
+	SYS(dup2(file("f/g", 1, 'n'), fd));
+	SYS(close(fd + 1));
+	SYS(rename("f/g", "g"));
+	SYS(rmdir("f"));
+	SYS(rename("g", "f"));
+	last();
+	SYS(pwrite(fd, "x", 1, 1));
+	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'n' && pread(SYS(open("f", O_RDONLY)), &c, 1, 1) == 1 && c == 'x');
+}
+
+FIXTURE(unfit_unix_queue)
+{
+	int pair[2];
+
+	SYS(socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
+	early();
+	put(pair[0], "queued");
+	last();
+	CHECK(got(pair[1], "queued"));
+}
+
+/* The program has ended, so its file can be written to; its twin still runs it. */
+FIXTURE(unfit_rewritten_program)
+{
+	pid_t child;
+	char c;
+	int fd;
+
+	CHECK(!system("cp /bin/cases program"));
+	if (!(child = SYS(fork())))
+		SYS(execl("./program", "program", "only_sleeps", NULL));
+	usleep(200000);
+	early();
+	SYS(kill(child, SIGKILL));
+	SYS(waitpid(child, NULL, 0));
+	SYS(pwrite(fd = SYS(open("program", O_RDWR)), "x", 1, 0));
+	last();
+	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'x');
+}
+
+FIXTURE(only_sleeps)
+{
+	for (;;)
+		pause();
+}

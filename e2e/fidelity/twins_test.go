@@ -1,0 +1,167 @@
+package fidelity
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+)
+
+// Steps of a stand-by restore. The first two are the source's.
+const (
+	twinsResume  failpoint.Step = "host.twins-resume"
+	twinsFit     failpoint.Step = "host.twins-fit"
+	twinsMake    failpoint.Step = "host.twins-make"
+	twinsCompare failpoint.Step = "host.twins-compare"
+	twinsUpdate  failpoint.Step = "host.twins-update"
+)
+
+// newTwinned is a guest with fixtures of testdata/twins.c. Its gate is in its root, which twins allow.
+func newTwinned(t *testing.T, fixtures []string, args ...string) gated {
+	g := gated{guest: newQuietGuest(t, args...), fixtures: fixtures}
+	ct, err := c.Container(t.Context(), g.name)
+	harness.Check(t, err)
+	g.gate = c.Lab.DiskPath(g.node, "private/"+ct.CTID+"/gate")
+	g.sh("mkdir -m 777 /gate; while ip -6 address | grep -q tentative; do usleep 100000; done")
+	g.sh("for c in " + strings.Join(fixtures, " ") + "; do mkdir -p /cases/$c; cd /cases/$c; : >../$c.out; setsid cases $c </dev/null >>../$c.out 2>&1 & done")
+	g.awaitAll("asleep")
+	return g
+}
+
+func twinFixtures(t *testing.T, prefix string) (all []string) {
+	source, err := os.ReadFile("testdata/twins.c")
+	harness.Check(t, err)
+	for _, m := range regexp.MustCompile(`(?m)^FIXTURE\((`+prefix+`\w+)`).FindAllStringSubmatch(string(source), -1) {
+		all = append(all, m[1])
+	}
+	return all
+}
+
+func (g *guest) lastMigration() cluster.Migration {
+	var history []cluster.Migration
+	harness.Check(g.t, json.Unmarshal([]byte(g.must("-j", "history", g.name)), &history))
+	return slices.MaxFunc(history, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
+}
+
+// misfits are the reasons for which the source of a migration has thawed after a comparison.
+func misfits(t *testing.T, m cluster.Migration) (why []string) {
+	log, err := os.ReadFile(c.Lab.LogPath(m.Source, lab.RoleNode))
+	harness.Check(t, err)
+	for _, line := range regexp.MustCompile(`msg="twins do not fit" .*migration=`+m.ID+` .*why=(.*)`).FindAllSubmatch(log, -1) {
+		why = append(why, string(line[1]))
+	}
+	return why
+}
+
+// changeAfterTheEarlyDump migrates, and returns the record once the fixtures have checked themselves.
+func (g gated) changeAfterTheEarlyDump() cluster.Migration {
+	g.t.Helper()
+	if r := g.migrateWith(twinsResume.After(), failpoint.Hold, g.open, "--audit"); r.Code != 0 {
+		g.t.Fatalf("%+v", r)
+	}
+	g.finish(g.fixtures...)
+	return g.lastMigration()
+}
+
+func TestTwinsAreUpdated(t *testing.T) {
+	g := newTwinned(t, twinFixtures(t, "fits_"))
+	m := g.changeAfterTheEarlyDump()
+	if why := misfits(t, m); m.Stats.Twins <= len(g.fixtures) || len(why) > 0 || m.Stats.EarlyPause <= 0 {
+		t.Errorf("%d twins (%s) after a pause of %v; those before did not fit: %q", m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause, why)
+	}
+}
+
+func TestTwinsAreMadeAnew(t *testing.T) {
+	for fixture, want := range map[string]string{
+		"directory": "name has changed", "handler": "sigactions has changed", "child": "has started", "replaced_file": "was replaced under its twin",
+		"unix_queue": "the queue of a unix socket has changed",
+	} {
+		t.Run(fixture, func(t *testing.T) {
+			m := newTwinned(t, []string{"unfit_" + fixture}).changeAfterTheEarlyDump()
+			if why := misfits(t, m); len(why) != 1 || !strings.Contains(why[0], want) || m.Stats.Twins == 0 {
+				t.Errorf("%d twins (%s); those before did not fit: %q, want %q", m.Stats.Twins, m.Stats.NoTwins, why, want)
+			}
+		})
+	}
+	t.Run("rewritten_program", func(t *testing.T) {
+		if m := newTwinned(t, []string{"unfit_rewritten_program"}).changeAfterTheEarlyDump(); m.Stats.Twins > 0 || m.Stats.NoTwins == "" {
+			t.Errorf("%d twins (%s), want none and a reason", m.Stats.Twins, m.Stats.NoTwins)
+		}
+	})
+}
+
+// restartAgent is for one that is killing itself.
+func restartAgent(t *testing.T, node string) {
+	harness.Await(t, t.Context(), "the agent's end", func() error {
+		status, err := c.Lab.Status()
+		for _, h := range status.Hosts {
+			if h.Name == node && slices.ContainsFunc(h.Processes, func(p lab.Process) bool { return p.Role == lab.RoleNode && p.Running }) {
+				return errors.New("it lives")
+			}
+		}
+		return err
+	})
+	harness.Check(t, c.Lab.Start(node))
+}
+
+// TestFaultsOfTwins has a call that any stop ends with EINTR. However a migration ends, one copy sleeps in it, untraced.
+func TestFaultsOfTwins(t *testing.T) {
+	g := newQuietGuest(t)
+	g.start("alone_in_epoll")
+	restart := func(node string) { restartAgent(t, node) }
+	killCRIU := func(node string) {
+		_, err := c.Lab.Exec(t.Context(), node, "sh", "-c", "cat /run/vzcluster/criu/*.dst/criu.pid | { read pid _; kill -9 $pid; }")
+		harness.Check(t, err)
+	}
+	type fault struct {
+		at     failpoint.Point
+		action string
+		then   func(node string)
+		moves  bool // for sure
+	}
+	nothing := func(string) {}
+	faults := []fault{
+		{twinsMake.Before(), failpoint.Fail, nothing, true}, {twinsMake.After(), failpoint.Fail, nothing, true}, {twinsCompare.After(), failpoint.Fail, nothing, true},
+		{twinsUpdate.Before(), failpoint.Fail, nothing, true}, {twinsUpdate.After(), failpoint.Fail, nothing, true},
+		{twinsMake.After(), failpoint.Hold, killCRIU, true}, {twinsUpdate.Before(), failpoint.Hold, killCRIU, true},
+		{twinsResume.Before(), failpoint.Fail, nothing, false}, {twinsResume.After(), failpoint.Fail, nothing, false}, {twinsFit.After(), failpoint.Fail, nothing, false},
+	}
+	for _, at := range []failpoint.Point{twinsResume.Before(), twinsResume.After(), twinsFit.After(), twinsMake.After(), twinsCompare.After(), twinsUpdate.After()} {
+		faults = append(faults, fault{at, failpoint.Kill, restart, false})
+	}
+	for _, f := range faults {
+		node := g.destination
+		if strings.Contains(string(f.at), string(twinsResume)) || strings.Contains(string(f.at), string(twinsFit)) {
+			node = g.node
+		}
+		r := g.migrateAt(node, f.at, f.action, func() { f.then(node) }, "--audit")
+		if r.Code == 0 {
+			g.node, g.destination = g.destination, lab.NextNode(g.destination, 3)
+		} else if f.moves {
+			t.Fatalf("%s at %s: %+v", f.action, f.at, r)
+		}
+		g.awaitSleeper(fmt.Sprint(f.action, " at ", f.at))
+	}
+}
+
+// The images of the last dump are complete without the twins.
+func TestTwinsAfterARestartOfTheTarget(t *testing.T) {
+	g := newQuietGuest(t)
+	g.sh("setsid sleep 1000 </dev/null >/dev/null 2>&1 &")
+	g.start("alone_in_epoll")
+	r := g.migrateAt(g.destination, failpoint.Journal("target", "releasing").Before(), failpoint.Kill, func() { restartAgent(t, g.destination) })
+	if m := g.lastMigration(); r.Code != 0 || m.Stats.Lost != "" || m.Stats.EarlyPause == 0 {
+		t.Fatalf("%+v: %+v", r, m.Stats)
+	}
+	g.awaitSleeper("the restart")
+	g.sh("pidof sleep")
+}
