@@ -35,7 +35,7 @@ func (v *view) descriptor(file address) Descriptor {
 		d.Signals = v.along(file, fileOwner, ownerPID) != 0
 	}
 	if locks := v.along(file, fileInode, inodeLocks); locks != 0 {
-		has := func(list Field) bool { return v.along(locks, list) != locks+address(v.layout[list].offset) }
+		has := func(list Field) bool { return v.listed(locks, list) }
 		d.Flocked, d.Leased = has(locksWhole), has(locksLeases)
 		d.Locked, d.Locks = d.Leased || has(locksRanges), v.locksOf(file)
 	}

@@ -12,6 +12,8 @@ import (
 // outward is what a thread's images hold and others can change without waking it, and what tells the thread from a later one at its address. Each is
 // a path of pointers from the task.
 var outward = [][]Field{
+	{taskMemory, "mm_struct.flags"}, // the first: see coredumpFilter
+	{"task_struct.real_parent", taskSignals},
 	{"task_struct.start_time"}, {"task_struct.exit_state"}, {taskMemory}, {"task_struct.real_cred"}, {"task_struct.timer_slack_ns"},
 	{"task_struct.policy"}, {"task_struct.static_prio"}, {"task_struct.rt_priority"}, {"task_struct.sched_reset_on_fork"},
 	{"task_struct.dl.dl_runtime"}, {"task_struct.dl.dl_deadline"}, {"task_struct.dl.dl_period"},
@@ -21,7 +23,10 @@ var outward = [][]Field{
 }
 
 // configured are further ones that a kernel may lack.
-var configured = [][]Field{{"task_struct.uclamp_req"}, {"task_struct.core_cookie"}}
+var configured = [][]Field{{"task_struct.uclamp_req"}, {"task_struct.core_cookie"}, {taskSignals, "signal_struct.autogroup", "autogroup.nice"}}
+
+// coredumpFilter is its bits among the flags of an address space.
+const coredumpFilter = 0x1ff << 2
 
 // The first words of a portrait.
 const (
@@ -38,6 +43,8 @@ const (
 	wordFileUsers
 	wordPlaceUsers
 	wordMemoryUsers
+	wordTraced
+	wordChildren
 	wordOutward
 )
 
@@ -45,6 +52,7 @@ var firstWords = [][]Field{
 	{taskSignals}, {"task_struct.real_parent", taskSignals}, {"task_struct.pending.signal"}, {taskSignals, "signal_struct.shared_pending.signal"},
 	{taskSignals, "signal_struct.flags"}, {taskSignals, "signal_struct.nr_threads"},
 	{"task_struct.files", "files_struct.count"}, {taskPlaces, "fs_struct.users"}, {taskMemory, "mm_struct.mm_users"},
+	{"task_struct.ptrace"}, {"task_struct.children.next"},
 }
 
 // portraitWords is the most that a portrait has.
@@ -79,6 +87,8 @@ func findPortrait(spec *btf.Spec) (p portrait) {
 		p.err = fmt.Errorf("this kernel has no %s", strings.Join(missing, ", "))
 	} else if wordProcess+len(p.words) > portraitWords {
 		p.err = fmt.Errorf("a thread has %d words to compare in this kernel", len(p.words))
+	} else {
+		p.words[wordOutward-wordProcess].mask = coredumpFilter
 	}
 	return p
 }
@@ -100,27 +110,47 @@ func (p *portrait) add(spec *btf.Spec, path []Field) bool {
 	return ok
 }
 
-// code is a program that fills in its argument. find looks up the tripwire.
-func (p portrait) code(find func(asm.Register) asm.Instructions) asm.Instructions {
-	const out, task, registers = asm.R6, asm.R7, asm.R8
-	store := func(word int) asm.Instruction { return asm.StoreMem(out, int16(8*word), asm.R0, asm.DWord) }
-	code := asm.Instructions{asm.Mov.Reg(out, asm.R1), asm.LoadMem(task, out, 8*wordTask, asm.DWord)}
-	for i, w := range p.words {
-		code = append(code, asm.Mov.Reg(asm.R0, task))
-		for _, offset := range w.via {
-			code = append(code, Read(asm.R0, asm.R0, int32(offset), asm.DWord)...)
+// The registers of a program that fills in its argument, whose first word is the address of its subject.
+const out, subject = asm.R6, asm.R7
+
+func store(word int) asm.Instruction { return asm.StoreMem(out, int16(8*word), asm.R0, asm.DWord) }
+
+// readWords begins such a program.
+func readWords(words []word, first int) asm.Instructions {
+	const structure = asm.R8
+	code := asm.Instructions{asm.Mov.Reg(out, asm.R1), asm.LoadMem(subject, out, 0, asm.DWord)}
+	var reached []uint64
+	for i, w := range words {
+		pointers, own := w.via[:len(w.via)-1], w.via[len(w.via)-1]
+		if i == 0 || !slices.Equal(pointers, reached) {
+			code, reached = append(code, asm.Mov.Reg(structure, subject)), pointers
+			for _, offset := range pointers {
+				code = append(code, Read(structure, structure, int32(offset), asm.DWord)...)
+			}
 		}
-		code = append(code, store(wordProcess+i))
+		code = append(append(code, Read(asm.R0, structure, int32(own), asm.DWord)...), store(first+i))
 	}
-	return slices.Concat(code, find(task),
-		asm.Instructions{asm.JEq.Imm(asm.R0, 0, "exit"), asm.LoadMem(registers, asm.R0, 8, asm.DWord), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), store(wordEvents)},
-		Read(asm.R0, registers, int32(p.call), asm.DWord), asm.Instructions{store(wordCall)},
-		Read(asm.R0, registers, int32(p.result), asm.DWord), asm.Instructions{store(wordResult)},
-		asm.Instructions{asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return()})
+	return code
 }
 
-// Portrait is what the kernel has of a thread at one moment.
-type Portrait struct {
+// readWire continues it for a thread. find looks up the tripwire.
+func (p portrait) readWire(find func(asm.Register) asm.Instructions) asm.Instructions {
+	const registers = asm.R8
+	return slices.Concat(find(subject),
+		asm.Instructions{asm.JEq.Imm(asm.R0, 0, "exit"), asm.LoadMem(registers, asm.R0, 8, asm.DWord), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), store(wordEvents)},
+		Read(asm.R0, registers, int32(p.call), asm.DWord), asm.Instructions{store(wordCall)},
+		Read(asm.R0, registers, int32(p.result), asm.DWord), asm.Instructions{store(wordResult)})
+}
+
+// mask clears what lies beside the fields.
+func (p portrait) mask(read []uint64) {
+	for i, w := range p.words[:min(len(p.words), len(read))] {
+		read[i] &= w.mask
+	}
+}
+
+// Glance is the part of a [Portrait] that can change while all of a container stands still.
+type Glance struct {
 	// Events are those since [Tripwires.Set].
 	Events uint64
 	// Call and Result are in its registers, once a call has ended since then. Call is negative after the thread's return to its program.
@@ -129,24 +159,44 @@ type Portrait struct {
 	Process, Parent ID
 	Signalled       bool // a signal is pending
 	Reports         bool // its process has stopped or continued, which its parent may not know yet
-	Alone           bool // no other process has its descriptors, directories or memory
+}
 
-	// Outward changes with what another process can do to the thread without waking it, except for its memory's content, its files and its signals.
+// Portrait is what the kernel has of a thread at one moment.
+type Portrait struct {
+	Glance
+	Alone       bool // no other process has its descriptors, directories or memory
+	Traced      bool
+	HasChildren bool
+
+	// Outward changes with what another process can do to the thread without waking it, except for its memory's content, its files, its signals,
+	// its CPU affinity, its I/O priority and its cgroups.
 	Outward [portraitWords - wordOutward]uint64
+}
+
+// Glance returns false if it cannot.
+func (t *Tripwires) Glance(thread Thread) (Glance, bool) {
+	w := [wordThreads]uint64{wordTask: uint64(thread.at)}
+	ok := run(t.glancer, w[:])
+	t.portrait.mask(w[wordProcess:])
+	return glanceOf(w[:]), ok
+}
+
+func glanceOf(w []uint64) Glance {
+	const stopped, continued = 1, 2 // SIGNAL_STOP_STOPPED, SIGNAL_STOP_CONTINUED
+	return Glance{
+		Events: w[wordEvents], Call: int64(w[wordCall]), Result: int64(w[wordResult]), Process: ID(w[wordProcess]), Parent: ID(w[wordParent]),
+		Signalled: w[wordPending]|w[wordSharedPending] != 0, Reports: w[wordJob]&(stopped|continued) != 0,
+	}
 }
 
 // Look returns false if it cannot.
 func (t *Tripwires) Look(thread Thread) (Portrait, bool) {
-	const stopped, continued = 1, 2 // SIGNAL_STOP_STOPPED, SIGNAL_STOP_CONTINUED
 	w := [portraitWords]uint64{wordTask: uint64(thread.at)}
 	ok := run(t.reader, w[:])
-	for i, word := range t.portrait.words {
-		w[wordProcess+i] &= word.mask
-	}
-	threads := w[wordThreads]
+	t.portrait.mask(w[wordProcess:])
+	threads, children := w[wordThreads], t.portrait.words[wordChildren-wordProcess].via[0]
 	return Portrait{
-		Events: w[wordEvents], Call: int64(w[wordCall]), Result: int64(w[wordResult]), Process: ID(w[wordProcess]), Parent: ID(w[wordParent]),
-		Signalled: w[wordPending]|w[wordSharedPending] != 0, Reports: w[wordJob]&(stopped|continued) != 0,
+		Glance: glanceOf(w[:]), Traced: w[wordTraced] != 0, HasChildren: w[wordChildren] != uint64(thread.at)+children,
 		Alone:   w[wordFileUsers] == threads && w[wordPlaceUsers] == threads && w[wordMemoryUsers] == threads,
 		Outward: [portraitWords - wordOutward]uint64(w[wordOutward:]),
 	}, ok

@@ -25,7 +25,7 @@ type view struct {
 	pipe, head, tail, slots, ring, bytes field // from an inode to the length of a buffer
 	permitted                            field // see [Tasks.Components]
 	bufferSize                           uint64
-	portrait                             portrait
+	portrait, filePortrait               portrait
 	settings                             settingsLayout
 
 	layout  layout           // of sockets and their queues
@@ -55,7 +55,7 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.permitted = k.permission()
 		v.findSockets(k.spec)
 		v.findMarks(k.spec)
-		v.portrait = findPortrait(k.spec)
+		v.portrait, v.filePortrait = findPortrait(k.spec), findFilePortrait(k.spec)
 		v.settings = findSettings(k.spec)
 		v.layout.add(k.spec, aioFields...) // a kernel may lack asynchronous I/O
 		v.noHolders = v.findHolders(k.spec)

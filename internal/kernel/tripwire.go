@@ -18,7 +18,8 @@ type Tripwires struct {
 	wires    *ebpf.Map
 	counters []*ebpf.Program
 	links    []link.Link
-	reader   *ebpf.Program
+
+	reader, glancer, fileReader *ebpf.Program
 }
 
 // wire is a value of the map, whose keys are the addresses of tasks.
@@ -33,7 +34,7 @@ func NewTripwires(threads int) (_ *Tripwires, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(Prepare(), v.portrait.err); err != nil {
+	if err := errors.Join(Prepare(), v.portrait.err, v.filePortrait.err, v.noHolders); err != nil {
 		return nil, err
 	}
 	t := &Tripwires{view: v}
@@ -57,10 +58,17 @@ func NewTripwires(threads int) (_ *Tripwires, err error) {
 		}
 		t.links = append(t.links, l)
 	}
-	t.reader, err = ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: "vz_portrait", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, License: license, Instructions: v.portrait.code(t.find),
-	})
-	return t, err
+	for into, code := range map[**ebpf.Program]asm.Instructions{
+		&t.reader:     slices.Concat(readWords(v.portrait.words, wordProcess), v.portrait.readWire(t.find)),
+		&t.glancer:    slices.Concat(readWords(v.portrait.words[:wordThreads-wordProcess], wordProcess), v.portrait.readWire(t.find)),
+		&t.fileReader: readWords(v.filePortrait.words, wordReferences),
+	} {
+		code = append(code, asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return())
+		if *into, err = ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_portrait", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, License: license, Instructions: code}); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
 }
 
 // find sets R0 to the wire of the task in a register, or to 0.
@@ -121,7 +129,7 @@ func (t *Tripwires) Close() {
 	for _, l := range t.links {
 		_ = l.Close() // it is only a descriptor
 	}
-	for _, p := range append(t.counters, t.reader) {
+	for _, p := range append(t.counters, t.reader, t.glancer, t.fileReader) {
 		_ = p.Close() // likewise, or nil
 	}
 	_ = t.wires.Close()

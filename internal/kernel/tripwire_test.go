@@ -39,12 +39,13 @@ func TestTripwires(t *testing.T) {
 	await("its start", reads)
 	check(t, wires.Set(thread))
 	before := await("its sleep", reads)
-	if before.Events != 0 || !before.Alone || before.Signalled || before.Reports {
+	if before.Events != 0 || !before.Alone || before.Signalled || before.Reports || before.Traced || before.HasChildren {
 		t.Errorf("asleep: %+v", before)
 	}
 	for what, change := range map[string]func() error{
 		"priority": func() error { return unix.Setpriority(unix.PRIO_PROCESS, pid, 19) },
 		"limit":    func() error { return unix.Prlimit(pid, unix.RLIMIT_RTTIME, &unix.Rlimit{Cur: 5, Max: 5}, nil) },
+		"filter":   func() error { return os.WriteFile(fmt.Sprintf("/proc/%d/coredump_filter", pid), []byte("0x1a5"), 0) },
 		"score":    func() error { return os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte("999"), 0) },
 	} {
 		check(t, change())
@@ -53,6 +54,15 @@ func TestTripwires(t *testing.T) {
 			t.Errorf("after another %s: %+v", what, now)
 		}
 		before = now
+	}
+	table, _ := TableOf(pid)
+	defer table.Close()
+	null, _ := table.Descriptor(1)
+	piped, _ := table.Descriptor(0)
+	if f, ok := wires.LookAtFile(null.File); !ok || f.References != 1 || f.Signals {
+		t.Errorf("its output: %+v", f)
+	} else if other, _ := wires.LookAtFile(piped.File); other.Like == f.Like {
+		t.Errorf("a pipe is like %+v", f)
 	}
 	_, err = input.Write([]byte("."))
 	check(t, err)

@@ -1,43 +1,68 @@
 package memcopy
 
 import (
+	"iter"
+
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
 )
 
-// aheadViewer is a [Viewer] that may leave out a process whose images it has already.
+// aheadViewer is a [Viewer] that leaves out the processes that are [asleep] when the look at memory ends.
 type aheadViewer interface {
-	// Pages returns those that these images name and those of its vDSO, which every dump has; or nil.
-	Pages(pid int) (named, vdso *memory.Pages)
-	// Copied allows it.
-	Copied(pid int)
+	// Held returns when nothing more is written to their memory.
+	Held()
 }
 
-// fewPages are not worth hiding from a CRIU that will hardly look at them.
-const fewPages = 256
-
-// asleep notes what CRIU would have brought of a process that it may leave out. done: it needs no hiding.
-func (l *last) asleep(p memtrack.Process, id memory.Space, s *space, v Viewer) (done bool) {
+// awake returns those of the processes that CRIU will dump, as far as that is known before the look at their pages.
+func (c *Copier) awake(l *last, pids []int, v Viewer) (awake []int) {
 	ahead, ok := v.(aheadViewer)
-	if !ok || l.w.r.Left != nil {
-		return false
+	if ok {
+		ahead.Held()
 	}
-	named, vdso := ahead.Pages(p.Pid)
-	if named == nil {
-		return false
+	for _, pid := range pids {
+		z := asleep.Of(pid)
+		if z != nil && (!ok || !v.Shows() || !c.track.TellsOwn() || l.w.r.Left != nil) {
+			z.Drop()
+		}
+		if z.Dropped() {
+			awake = append(awake, pid)
+		}
 	}
-	own := memory.PagesOf(runs(p.Own))
-	for range own.Except(named) {
-		return false
+	return awake
+}
+
+// appendSleeper adds the pages that a sleeper's images name, unless the target has them as they are.
+func (c *Copier) appendSleeper(work []piece, z *asleep.Process, p memtrack.Process) []piece {
+	id := memory.Space{ID: uint64(z.ID)}
+	s := c.noteAs(id, p)
+	stale := func(watched bool) iter.Seq2[uint64, uint64] {
+		return func(yield func(first, n uint64) bool) {
+			for _, r := range p.Own {
+				for first, left := r.First, r.Pages; left > 0; {
+					same, n := s.same.Run(first, left)
+					todo := false
+					if !same {
+						todo, n = s.todo.Run(first, n)
+					}
+					if !same && todo == watched && !yield(first, n) {
+						return
+					}
+					first, left = first+n, left-n
+				}
+			}
+		}
 	}
-	for range memory.PagesOf(named.Except(own)).Except(vdso) { // a file was cut short, or a page was reclaimed
-		return false
+	work = appendPieces(work, piece{id: id, s: s, must: true}, stale(true))
+	work = appendPieces(work, piece{id: id, s: s, must: true, compare: true}, stale(false))
+	return appendVDSO(work, piece{id: id, s: s, must: true, compare: true}, z)
+}
+
+// appendVDSO adds those of the kernel's pages that every dump has and the target lacks. A process that has written to them is no sleeper.
+func appendVDSO(work []piece, like piece, z *asleep.Process) []piece {
+	if like.s.vdso == z {
+		return work
 	}
-	watched := memory.PagesOf(own.Except(memory.PagesOf(memory.PagesOf(own.Except(&s.same)).Except(&s.todo))))
-	ahead.Copied(p.Pid)
-	if done = named.Len() <= fewPages; done {
-		l.hidden[id] = watched
-	}
-	l.first = appendPieces(l.first, piece{id: id, s: s, compare: true, must: true}, named.Except(watched))
-	return done
+	like.s.sentVDSO = z
+	return appendPieces(work, like, z.VDSO.Runs())
 }

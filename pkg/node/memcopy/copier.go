@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -47,14 +48,16 @@ type space struct {
 	pid int // on this host
 
 	mu     sync.Mutex
-	same   memory.Pages // as they are here; the tracker would name them
-	todo   memory.Pages // watched, and not there as they are
-	hashes pageHashes   // of what was sent of the other pages
-	unread bool         // a round could not read a page
+	same   memory.Pages    // as they are here; the tracker would name them
+	todo   memory.Pages    // watched, and not there as they are
+	hashes pageHashes      // of what was sent of the other pages
+	unread bool            // a round could not read a page
+	vdso   *asleep.Process // whose vDSO was sent
 
 	// In the round that is not confirmed yet:
 	sent       memory.Pages
 	sentHashes pageHashes
+	sentVDSO   *asleep.Process
 }
 
 // New returns a copier of the processes that pids names on this host, in whatever order. files opens files in memory that are copied like shared
@@ -99,7 +102,11 @@ func (c *Copier) Copy(ctx context.Context, r *memory.Round) (memory.Sent, error)
 		here[id] = true
 		work = appendPieces(work, piece{id: id, s: s}, s.todo.Runs())
 		work = appendPieces(work, piece{id: id, s: s, compare: true}, unwatched(p))
-		dumped += s.dumped(p)
+		if z := asleep.Of(p.Pid); z != nil {
+			work = appendVDSO(work, piece{id: id, s: s, compare: true}, z)
+		} else {
+			dumped += s.dumped(p)
+		}
 	}
 	if err := c.findSegments(ctx, r, pids); err != nil {
 		return memory.Sent{}, fmt.Errorf("copy memory: %w", err)
@@ -131,7 +138,9 @@ func (c *Copier) Confirm() {
 			s.same.Add(first, n)
 			s.todo.Remove(first, n)
 		}
-		s.hashes.merge(s.sentHashes)
+		if s.hashes.merge(s.sentHashes); s.sentVDSO != nil && !s.unread {
+			s.vdso = s.sentVDSO
+		}
 	}
 	c.begin()
 }
@@ -143,14 +152,14 @@ func (c *Copier) Forget() {
 		for first, n := range s.same.Runs() {
 			s.todo.Add(first, n)
 		}
-		s.same, s.hashes = memory.Pages{}, pageHashes{}
+		s.same, s.hashes, s.vdso = memory.Pages{}, pageHashes{}, nil
 	}
 }
 
 // begin begins a round: what an earlier one has sent without being confirmed counts for nothing.
 func (c *Copier) begin() {
 	for _, s := range c.spaces {
-		s.sent, s.sentHashes = memory.Pages{}, pageHashes{}
+		s.sent, s.sentHashes, s.sentVDSO = memory.Pages{}, pageHashes{}, nil
 	}
 }
 
@@ -171,7 +180,7 @@ func (c *Copier) noteAs(id memory.Space, p memtrack.Process) *space {
 		s = &space{pid: p.Pid}
 		c.spaces[id] = s
 	}
-	s.sent, s.sentHashes = memory.Pages{}, pageHashes{}
+	s.sent, s.sentHashes, s.sentVDSO = memory.Pages{}, pageHashes{}, nil
 	for _, ch := range p.Changes {
 		s.same.Remove(ch.First, ch.Pages)
 		if ch.Sure {
@@ -197,6 +206,9 @@ func (s *space) dumped(p memtrack.Process) (pages uint64) {
 
 // idInContainer is the process's id in its innermost pid namespace: the one that CRIU's images name.
 func idInContainer(pid int) (uint64, error) {
+	if z := asleep.Of(pid); z != nil {
+		return uint64(z.ID), nil
+	}
 	status, err := proc.Read(pid, "status")
 	if ids := proc.IDs(status); len(ids) > 0 {
 		return uint64(ids[len(ids)-1]), nil

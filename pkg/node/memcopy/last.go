@@ -10,6 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
@@ -30,7 +31,6 @@ type last struct {
 	looked chan struct{} // closed when it is known what has changed, or err says why not
 	err    error
 	hidden map[memory.Space]*memory.Pages // what CRIU was not shown
-	first  []piece                        // read before CRIU goes on, which may yet inject code there
 
 	taken map[memory.Space]*memory.Pages // what Take has sent
 
@@ -52,15 +52,10 @@ func (c *Copier) Begin(ctx context.Context, r *memory.Round, v Viewer) {
 		defer close(l.begun)
 		var work []piece
 		work, l.err = c.lookLast(l, v)
-		var first memory.Sent
-		if l.err == nil && len(l.first) > 0 {
-			first, l.err = c.send(ctx, r, l.first)
-		}
 		l.sendErr = l.err
 		close(l.looked)
 		if l.err == nil {
 			l.sent, l.sendErr = c.sendLast(ctx, l, work)
-			l.sent.Pages, l.sent.Bytes, l.sent.Elided = l.sent.Pages+first.Pages, l.sent.Bytes+first.Bytes, l.sent.Elided+first.Elided
 		}
 	}()
 }
@@ -88,12 +83,22 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 			c.spaces[id] = s
 		}
 	}
-	read := readFrozen(pids)
+	read := readFrozen(c.awake(l, pids, v))
 	for _, p := range c.track.Last(pids) {
 		if err := l.ctx.Err(); err != nil {
 			return nil, err
 		}
-		f := read()[p.Pid]
+		if z := asleep.Of(p.Pid); z != nil {
+			if id := (memory.Space{ID: uint64(z.ID)}); before[id] != nil {
+				c.spaces[id] = before[id]
+			}
+			work = c.appendSleeper(work, z, p)
+			continue
+		}
+		f, ok := read()[p.Pid]
+		if !ok { // the tracker has dropped it
+			f = frozenOf(p.Pid)
+		}
 		if f.idErr != nil {
 			return nil, f.idErr
 		}
@@ -104,9 +109,6 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 		s := c.noteAs(id, p)
 		switch {
 		case v.Shows() && c.track.TellsOwn():
-			if l.asleep(p, id, s, v) {
-				break
-			}
 			if err := l.hide(p, f, id, s, v); err != nil {
 				return nil, err
 			}

@@ -20,15 +20,18 @@ type frozen struct {
 	idErr, neededErr error
 }
 
+func frozenOf(pid int) (f frozen) {
+	f.id, f.idErr = idInContainer(pid)
+	f.needed, f.neededErr = needed(pid)
+	return f
+}
+
 // readFrozen reads the processes on another processor. The function that it returns waits for them.
 func readFrozen(pids []int) func() map[int]frozen {
 	read := sync.OnceValue(func() map[int]frozen {
 		all := make(map[int]frozen, len(pids))
 		for _, pid := range pids {
-			var f frozen
-			f.id, f.idErr = idInContainer(pid)
-			f.needed, f.neededErr = needed(pid)
-			all[pid] = f
+			all[pid] = frozenOf(pid)
 		}
 		return all
 	})

@@ -53,6 +53,8 @@ type watched struct {
 	failed int    // and how often in vain
 	costly bool   // see register
 	direct bool   // a device may write into it
+
+	settled *settled // nil: it may run
 }
 
 const (
@@ -104,7 +106,15 @@ func (t *Tracker) Last(pids []int) []Process { return t.look(pids, false) }
 func (t *Tracker) look(pids []int, running bool) []Process {
 	var all []Process
 	seen := map[int]bool{}
-	for _, pid := range t.alone(pids) {
+	var awake []int
+	for _, pid := range pids {
+		if p, ok := t.sleeper(pid, running); ok {
+			all, seen[pid] = append(all, p), true
+		} else {
+			awake = append(awake, pid)
+		}
+	}
+	for _, pid := range t.alone(awake) {
 		seen[pid] = true
 		p, err := t.process(pid, running)
 		if err != nil {
@@ -183,6 +193,7 @@ func (t *Tracker) process(pid int, running bool) (Process, error) {
 		t.watched[pid] = w
 		p.Anew = true
 	}
+	w.unsettle(pid)
 	if t.lists {
 		if running { // frozen it has whatever the dump finds
 			err = list(pid, &p)

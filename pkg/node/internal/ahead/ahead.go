@@ -1,7 +1,8 @@
 // Package ahead dumps a container's sleeping processes before the freeze, and tells under the freeze which of those dumps still hold.
 //
 //	running  Dump: one process at a time is stopped, dumped without pages and files, and put on a tripwire
-//	frozen   Sleepers.Pages, Sleepers.Copied: its memory is copied as ever -> Sleepers.Decide: CRIU takes over the images
+//	frozen   Sleepers.Frozen: who has not run -> Sleepers.Held: CRIU has stopped them -> Sleepers.Decide: it leaves them out -> Sleepers.Thaw
+//	target   Kept, Expand
 //
 // No code runs in a process for that: what CRIU's parasite would tell is read from outside, see [facts].
 //
@@ -13,13 +14,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
-	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
-	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
@@ -63,7 +61,7 @@ func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sl
 	if err != nil {
 		return nil, fmt.Errorf("tripwires: %w", err)
 	}
-	s := &Sleepers{dir: c.dir, wires: wires, all: map[int]*sleeper{}}
+	s := &Sleepers{dir: c.dir, wires: wires, all: map[int]*sleeper{}, ids: map[kernel.ID]uint32{}}
 	for _, pid := range pids {
 		if err := ctx.Err(); err != nil {
 			return s, err
@@ -98,29 +96,7 @@ func (s *Sleepers) dump(ctx context.Context, c *CRIU, o outside, pid int, tids [
 	if c.order(orderRelease, pid, nil); c.err != nil || err != nil || p == nil {
 		return errors.Join(c.err, err)
 	}
-	return s.add(pid, p)
-}
-
-// add reads what the last round of memory needs. If the process has run or ended by now, that is never used.
-func (s *Sleepers) add(pid int, p *sleeper) error {
-	status, _ := proc.Read(pid, "status")
-	ids := proc.IDs(status)
-	if len(ids) == 0 {
-		return nil
-	}
-	p.pagemap = filepath.Join(s.dir, fmt.Sprintf("pagemap-%d.img", ids[len(ids)-1]))
-	m, err := pagemap.Read(p.pagemap)
-	if err != nil {
-		return err
-	}
-	p.pages, p.vdso, s.all[pid] = m.Pages(), &memory.Pages{}, p
-	maps, _ := proc.Maps(pid)
-	for m := range maps {
-		if m.Path == "[vdso]" {
-			p.vdso.Add(m.Start/memory.PageSize, (m.End-m.Start)/memory.PageSize)
-		}
-	}
-	return nil
+	return s.add(p)
 }
 
 // mend has the stopped threads make their calls again, here and after a restore. It tells whether each is in one.
@@ -146,9 +122,9 @@ func (s *Sleepers) dumpStopped(c *CRIU, o outside, tids []int) *sleeper {
 		if !ok || !seen || !look.Alone || look.Signalled || look.Reports {
 			return nil
 		}
-		p.threads = append(p.threads, thread{t, look})
+		p.threads = append(p.threads, thread{Thread: t, tid: tid, dumped: look})
 	}
-	if !o.tell(c, tids, p.threads) || !c.order(orderDump, 0, nil) {
+	if s.describe(p) != nil || !o.tell(c, tids, p.threads) || !c.order(orderDump, 0, nil) {
 		return nil
 	}
 	for _, t := range p.threads {

@@ -1,156 +1,368 @@
 package ahead
 
 import (
-	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	core_x86 "github.com/checkpoint-restore/go-criu/v7/crit/images/core-x86"
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
-	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
-// Sleepers are the processes that were dumped ahead, for one dump of the frozen container. nil has none.
+// Sleepers are the processes that were dumped ahead, for the dumps of one attempt. Package [asleep] knows them until they are dropped. nil has none.
 type Sleepers struct {
-	dir string
+	dir    string
+	ids    map[kernel.ID]uint32 // of open files
+	frozen atomic.Bool          // the last look holds
 
-	mu    sync.Mutex // the look at memory can outlive a cancelled dump
+	open  sync.RWMutex // of wires, for who comes by way of package asleep
 	wires *kernel.Tripwires
+
+	mu    sync.Mutex       // the look at memory can outlive a cancelled dump
 	all   map[int]*sleeper // by pid on this host; nil: closed
+	files openFiles        // at this freeze
+	kept  kept             // by this dump
 }
 
 type sleeper struct {
+	*asleep.Process
 	threads     []thread
-	pagemap     string        // its image
-	pages, vdso *memory.Pages // that this names, and those among them that are the kernel's
-	copied      bool
+	descriptors []descriptor
+	polls       bool // it has an epoll set
 }
 
 type thread struct {
 	kernel.Thread
-	dumped kernel.Portrait
+	tid, id int
+	dumped  kernel.Portrait
+	args    [5]uint64 // in its image
+}
+
+// CRIU's files of the verdicts: see criu/include/vz/sleepers.h.
+const stillFile, keptFile = "still", "kept"
+
+// add reads what the dumps need of a process's images. If it has run or ended by now, that is never used.
+func (s *Sleepers) add(p *sleeper) error {
+	z := &asleep.Process{Host: p.threads[0].tid, VDSO: &memory.Pages{}, Sleeps: func() bool { return s.frozen.Load() || s.sleeps(p) }}
+	for i := range p.threads {
+		t := &p.threads[i]
+		status, _ := proc.Read(t.tid, "status")
+		ids := proc.IDs(status)
+		if len(ids) == 0 {
+			return nil
+		}
+		t.id, z.Threads = ids[len(ids)-1], append(z.Threads, t.tid)
+		err := criuimg.Edit(filepath.Join(s.dir, coreImage(t.id)), criuimg.Registers, &core_x86.UserX86RegsEntry{}, func(r *core_x86.UserX86RegsEntry) bool {
+			t.args = [5]uint64{r.GetDi(), r.GetSi(), r.GetDx(), r.GetR10(), r.GetR8()}
+			return false
+		})
+		if err != nil {
+			return err
+		}
+	}
+	z.ID = p.threads[0].id
+	m, err := pagemap.Read(filepath.Join(s.dir, fmt.Sprintf("pagemap-%d.img", z.ID)))
+	if err != nil {
+		return err
+	}
+	named := m.Pages()
+	maps, _ := proc.Maps(z.Host)
+	for m := range maps {
+		for page := m.Start / memory.PageSize; m.Path == "[vdso]" && page < m.End/memory.PageSize; page++ {
+			if named.Has(page) {
+				z.VDSO.Add(page, 1)
+			}
+		}
+	}
+	z.Own = memory.PagesOf(named.Except(z.VDSO))
+	for _, d := range p.descriptors {
+		z.Files = append(z.Files, d.File)
+	}
+	p.Process, s.all[z.Host] = z, p
+	asleep.Add(z)
+	return nil
 }
 
 // look tells whether nobody else has changed the thread.
-func (t thread) look(wires *kernel.Tripwires) (now kernel.Portrait, same bool) {
+func (t *thread) look(wires *kernel.Tripwires) (now kernel.Portrait, same bool) {
 	now, ok := wires.Look(t.Thread)
 	return now, ok && now.Outward == t.dumped.Outward && !now.Signalled && !now.Reports
 }
 
-// slept tells whether no thread has been in its program since the dump. They are stopped, which has ended each one's call.
-func (p *sleeper) slept(wires *kernel.Tripwires) bool {
-	return !slices.ContainsFunc(p.threads, func(t thread) bool {
-		now, same := t.look(wires)
-		return !same || now.Events != 1 || now.Call < 0 || !blocked.Interrupts(now.Result)
+// slept tells whether a thread has not been in its program since its wire was set. A freeze or a stop may have ended its call.
+func slept(now kernel.Glance) bool {
+	return !now.Signalled && !now.Reports && (now.Events == 0 || now.Events == 1 && now.Call >= 0 && blocked.Interrupts(now.Result))
+}
+
+// sleeps is for a process that CRIU does not hold. It shows each thread to see.
+func (s *Sleepers) sleeps(p *sleeper, see ...func(*thread, *kernel.Portrait)) bool {
+	s.open.RLock()
+	defer s.open.RUnlock()
+	for i := range p.threads {
+		if s.wires == nil {
+			return false
+		}
+		now, same := p.threads[i].look(s.wires)
+		if !same || now.Traced || !slept(now.Glance) {
+			return false
+		}
+		for _, see := range see {
+			see(&p.threads[i], &now)
+		}
+	}
+	return true
+}
+
+// lock returns false, and has not locked, if there are none.
+func (s *Sleepers) lock() bool {
+	if s == nil {
+		return false
+	}
+	if s.mu.Lock(); len(s.all) == 0 {
+		s.kept = kept{}
+		s.mu.Unlock()
+		return false
+	}
+	return true
+}
+
+// keep drops the others.
+func (s *Sleepers) keep(those func(*sleeper) bool) {
+	maps.DeleteFunc(s.all, func(_ int, p *sleeper) bool {
+		if p.Dropped() || !those(p) {
+			p.Drop()
+		}
+		return p.Dropped()
 	})
+}
+
+// orNone drops all after an error.
+func (s *Sleepers) orNone(err error) error {
+	if err != nil {
+		s.keep(func(*sleeper) bool { return false })
+	}
+	return err
 }
 
 // Len is how many there are.
 func (s *Sleepers) Len() int {
-	if s == nil {
+	if !s.lock() {
 		return 0
 	}
-	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.all)
 }
 
-// Offer tells the CRIU that gets these options of the images.
-func (s *Sleepers) Offer(opts *rpc.CriuOpts) {
-	if s != nil {
-		opts.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(opts.ProtoReflect().GetUnknown(), optAheadDir, protowire.BytesType), s.dir))
-	}
-}
+// Dir has their images.
+func (s *Sleepers) Dir() string { return s.dir }
 
-// Pages returns those that the images of a process name, and those of its vDSO, if it has slept since; else nil. CRIU must hold the process.
-func (s *Sleepers) Pages(pid int) (named, vdso *memory.Pages) {
-	if s == nil {
-		return nil, nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p := s.all[pid]; p != nil && p.slept(s.wires) {
-		return p.pages, p.vdso
-	}
-	return nil, nil
-}
-
-// Copied says that the frozen process has just these pages, and that the target gets all of them without CRIU.
-func (s *Sleepers) Copied(pid int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p := s.all[pid]; p != nil {
-		p.copied = true
-	}
-}
-
-// Decide tells CRIU, which holds all these processes and has dumped none, whose images it may take over. After an error it takes over none.
-func (s *Sleepers) Decide(pids []int) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.all) == 0 {
+// Images returns the paths of those, in the order of their names.
+func (s *Sleepers) Images() (paths []string) {
+	if !s.lock() {
 		return nil
 	}
-	told := s.parentsToBeTold(pids)
-	maps.DeleteFunc(s.all, func(_ int, p *sleeper) bool {
-		return !p.copied || told[p.threads[0].dumped.Process] || !p.slept(s.wires)
-	})
-	if err := s.wires.Missed(); err != nil {
-		clear(s.all)
-		return err
-	}
-	var list []byte
-	for _, pid := range slices.Sorted(maps.Keys(s.all)) {
-		list = binary.NativeEndian.AppendUint32(list, uint32(pid))
-	}
-	return quick.WriteFile(filepath.Join(s.dir, "asleep"), list, 0o600) // a part of it is as true
-}
-
-// parentsToBeTold finds those whose wait would report a child's stop or continuation. Only the parent itself can tell whether it knows already.
-func (s *Sleepers) parentsToBeTold(pids []int) map[kernel.ID]bool {
-	parents := map[kernel.ID]bool{}
-	for _, pid := range pids {
-		var t kernel.Thread
-		if p := s.all[pid]; p != nil {
-			t = p.threads[0].Thread
-		} else {
-			t, _ = kernel.ThreadOf(pid) // one that has ended has nothing to report
-		}
-		if now, _ := s.wires.Look(t); now.Reports {
-			parents[now.Parent] = true
-		}
-	}
-	return parents
-}
-
-// Skipped counts those whose images a CRIU that has ended has taken over.
-func (s *Sleepers) Skipped() (n int) {
-	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.all {
-		if unix.Access(p.pagemap, unix.F_OK) != nil {
-			n++
+		names := imagesOf(p.ID, p.listed(nil))
+		if len(p.descriptors) == 0 {
+			names = names[:len(names)-1]
+		}
+		for _, name := range names {
+			paths = append(paths, filepath.Join(s.dir, name))
 		}
 	}
-	return n
+	slices.Sort(paths)
+	return paths
 }
 
-// Close removes the tripwires. It may be repeated.
+func (p *sleeper) listed(calls blocked.Calls) []Thread {
+	all := make([]Thread, len(p.threads))
+	for i := range p.threads {
+		t := &p.threads[i]
+		all[i].ID = t.id
+		if args, ok := calls.Args(t.tid); ok && args != t.args {
+			all[i].Args = new(args)
+		}
+	}
+	return all
+}
+
+// Offer tells the CRIU that gets these options of the images.
+func (s *Sleepers) Offer(opts *rpc.CriuOpts) error {
+	if s == nil {
+		return nil
+	}
+	for _, name := range []string{stillFile, keptFile} { // of an earlier dump
+		if err := os.Remove(filepath.Join(s.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	opts.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(opts.ProtoReflect().GetUnknown(), optAheadDir, protowire.BytesType), s.dir))
+	return nil
+}
+
+// Frozen finds those of a frozen container that have not run, and tells CRIU. Until Thaw they count as asleep without another look. After an error
+// there are none.
+func (s *Sleepers) Frozen() error {
+	if !s.lock() {
+		return nil
+	}
+	defer s.mu.Unlock()
+	s.files, s.kept = make(openFiles, len(s.ids)), kept{}
+	var still []byte
+	s.keep(func(p *sleeper) bool {
+		more := still
+		if !s.sleeps(p, func(t *thread, now *kernel.Portrait) {
+			children := 0
+			if now.HasChildren {
+				children = 1
+			}
+			more = appendWords(more, p.Host, t.tid, t.id, children)
+		}) || !s.files.look(s.wires, p) {
+			return false
+		}
+		still = more
+		return true
+	})
+	s.frozen.Store(true)
+	err := s.wires.Missed()
+	if err == nil {
+		err = quick.WriteFile(filepath.Join(s.dir, stillFile), still, 0o600)
+	}
+	if err != nil {
+		_ = os.Remove(filepath.Join(s.dir, stillFile)) // it may not be there
+	}
+	return s.orNone(err)
+}
+
+// Held drops those whose calls have come to an end on the way from the freezer to CRIU's hold. pids are all that it holds. After an error there
+// are none.
+func (s *Sleepers) Held(pids []int) error {
+	if !s.lock() {
+		return nil
+	}
+	defer s.mu.Unlock()
+	told := map[kernel.ID]bool{} // whose wait would report a child's stop or continuation. Only the parent itself can tell whether it knows already
+	s.keep(func(p *sleeper) bool {
+		for i := range p.threads {
+			if now, ok := s.wires.Glance(p.threads[i].Thread); !ok || !slept(now) {
+				return false
+			}
+		}
+		return s.frozen.Load()
+	})
+	for _, pid := range pids {
+		if s.all[pid] != nil {
+			continue
+		}
+		t, _ := kernel.ThreadOf(pid) // one that has ended has nothing to report
+		if now, _ := s.wires.Glance(t); now.Reports {
+			told[now.Parent] = true
+		}
+	}
+	s.keep(func(p *sleeper) bool { return !told[p.threads[0].dumped.Process] })
+	return s.orNone(s.wires.Missed())
+}
+
+// Decide has CRIU, which has dumped none yet, leave out those that the look at memory has not dropped.
+func (s *Sleepers) Decide(calls blocked.Calls) error {
+	if !s.lock() {
+		return nil
+	}
+	defer s.mu.Unlock()
+	s.keep(func(*sleeper) bool { return true })
+	all := slices.SortedFunc(maps.Values(s.all), func(a, b *sleeper) int { return a.ID - b.ID })
+	s.kept.list = make(List, len(all))
+	for _, p := range all {
+		s.kept.list[p.ID] = p.listed(calls)
+	}
+	var list []byte
+	list, s.kept.copies = s.files.choose(all)
+	return quick.WriteFile(filepath.Join(s.dir, keptFile), list, 0o600)
+}
+
+// Threads returns those of the sleepers, by their ids on this host.
+func (s *Sleepers) Threads() map[int]bool {
+	if !s.lock() {
+		return nil
+	}
+	defer s.mu.Unlock()
+	tids := make(map[int]bool, len(s.all))
+	for _, p := range s.all {
+		for _, tid := range p.Process.Threads {
+			tids[tid] = true
+		}
+	}
+	return tids
+}
+
+// Name adds the list of those that Decide has kept to the images of the dump, and tells how many they are.
+func (s *Sleepers) Name(images string) (int, error) {
+	if s == nil {
+		return 0, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.kept.list) == 0 {
+		return 0, nil
+	}
+	return len(s.kept.list), quick.WriteFile(filepath.Join(images, keptImage), s.kept.encode(), 0o600)
+}
+
+// Thaw precedes that of calls. Each wire is set anew when its thread is sure to go on with its call.
+func (s *Sleepers) Thaw(calls blocked.Calls) {
+	if !s.lock() {
+		return
+	}
+	defer s.mu.Unlock()
+	looked := s.frozen.Swap(false)
+	s.keep(func(p *sleeper) bool {
+		for i := range p.threads {
+			t := &p.threads[i]
+			now, ok := s.wires.Glance(t.Thread)
+			if !ok || !looked || !slept(now) {
+				return false
+			}
+			calls.Spare(p.Process, t.tid, now.Result, func() {
+				s.open.RLock()
+				defer s.open.RUnlock()
+				if s.wires == nil || s.wires.Set(t.Thread) != nil {
+					p.Drop()
+				}
+			})
+		}
+		return true
+	})
+}
+
+// Close drops all, and removes the tripwires. It may be repeated.
 func (s *Sleepers) Close() {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.all != nil {
-		s.all = nil
+	s.keep(func(*sleeper) bool { return false })
+	s.open.Lock()
+	defer s.open.Unlock()
+	if s.wires != nil {
 		go s.wires.Close() // the kernel visits every task of the host
 	}
+	s.all, s.wires = nil, nil
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
@@ -53,7 +54,12 @@ func read(tid int, name string) string {
 
 // Threads lists the threads of processes.
 func Threads(pids []int) []int {
-	return slices.Concat(quick.Map(pids, proc.Threads)...)
+	return slices.Concat(quick.Map(pids, func(pid int) []int {
+		if p := asleep.Of(pid); p != nil {
+			return p.Threads
+		}
+		return proc.Threads(pid)
+	})...)
 }
 
 // Stopped tells whether a signal has stopped a thread. Unlike its state, this shows in a frozen cgroup too.
@@ -70,6 +76,7 @@ type sleeper struct {
 	since    time.Time // it has been in the call since then at least; zero: unknown
 	deadline deadline
 	lingers  bool
+	known    *known // nil: it may run
 }
 
 // Observe looks at running threads.
@@ -117,6 +124,10 @@ type call struct {
 	rest     rest
 	deadline deadline
 	anew     bool // its timeout would start again, however long it has waited
+
+	shortened bool
+	known     *known
+	mended    func() // see [Calls.Spare]
 }
 
 // Interrupted looks at the threads again, now that they are frozen or stopped. v1Freezer tells what has stopped them.
@@ -127,6 +138,9 @@ func (before Sleepers) Interrupted(tids []int, v1Freezer bool) Calls {
 // Visit is Interrupted that also shows each thread's /proc/TID/syscall to see, which is called concurrently.
 func (before Sleepers) Visit(tids []int, v1Freezer bool, see func(tid int, line string)) Calls {
 	found := quick.Map(tids, func(tid int) *call {
+		if s := before[tid]; s.known != nil && s.known.process.Still() {
+			return s.slept(tid)
+		}
 		line := read(tid, "syscall")
 		see(tid, line)
 		return before.interrupted(tid, line, v1Freezer)

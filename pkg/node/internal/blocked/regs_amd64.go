@@ -10,8 +10,8 @@ func (calls Calls) Restart(tid int) (anew bool) {
 		return false
 	}
 	changed, anew := calls.Mend(tid, &r)
-	if changed {
-		_ = unix.PtraceSetRegs(tid, &r) // fails if it was killed
+	if changed && unix.PtraceSetRegs(tid, &r) == nil && calls[tid].mended != nil { // fails if it was killed
+		calls[tid].mended()
 	}
 	return anew
 }

@@ -41,9 +41,13 @@ func (c call) startsAgain(r registers) bool {
 type Edits map[string]func() error
 
 // Edits returns those for the images in dir. Each is made once, however often it is asked for.
-func (calls Calls) Edits(dir string) Edits {
-	edits := make(Edits, len(calls))
-	for _, c := range calls {
+// kept tells which threads have no image there.
+func (calls Calls) Edits(dir string, kept map[int]bool) Edits {
+	edits := Edits{}
+	for tid, c := range calls {
+		if kept[tid] {
+			continue
+		}
 		name := fmt.Sprintf("core-%d.img", c.id)
 		edits[name] = sync.OnceValue(func() error { return c.edit(filepath.Join(dir, name)) })
 	}
@@ -75,10 +79,7 @@ func (c call) edit(image string) error {
 		if c.cutShort(regs) && c.finish(regs) {
 			return true
 		}
-		// An image that was dumped ahead is about to make the call, with the time that was left then.
-		ahead := c.repeats && regs.cs == userCS && *r.Ax == c.nr && *r.Ip == c.ip-syscallLength &&
-			[5]uint64{*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8} != [5]uint64(c.args[:])
-		if !ahead && !c.startsAgain(regs) {
+		if !c.startsAgain(regs) {
 			return false
 		}
 		*r.Ax, *r.Ip = c.nr, c.ip-syscallLength

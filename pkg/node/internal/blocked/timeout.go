@@ -127,16 +127,19 @@ func (c *call) shorten(tid int, t timeout, slept time.Duration, asleep bool) {
 	if t.form == asIs || t.form != remainder && slept < negligible {
 		return
 	}
-	mem, err := openMemory(tid)
-	if err != nil {
-		return
+	var mem memory
+	if c.known == nil || t.form == timespec {
+		var err error
+		if mem, err = openMemory(tid); err != nil {
+			return
+		}
+		defer mem.Close()
 	}
-	defer mem.Close()
-	var code [32]byte
-	if n, _ := mem.ReadAt(code[:], int64(c.ip)); !isWrapper(code[:n]) {
+	if c.known == nil && !inWrapper(mem, c.ip) || c.known != nil && !c.known.wrapper {
 		c.anew = true
 		return
 	}
+	c.shortened = t.form != remainder || c.args[t.arg] != c.args[t.arg+1]
 	switch arg := &c.args[t.arg]; t.form {
 	case remainder:
 		if asleep { // the kernel writes it when CRIU attaches, maybe after the last look at memory: have the page dirty and valid by then
@@ -158,6 +161,12 @@ func (c *call) shorten(tid int, t timeout, slept time.Duration, asleep bool) {
 			*arg = at
 		}
 	}
+}
+
+func inWrapper(mem io.ReaderAt, ip uint64) bool {
+	var code [32]byte
+	n, _ := mem.ReadAt(code[:], int64(ip))
+	return isWrapper(code[:n])
 }
 
 // isWrapper tells whether the code after a syscall instruction is that of a C library's wrapper: it tests for an error, or returns.

@@ -1,22 +1,27 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -105,7 +110,11 @@ func (s job) dumpAhead(ctx context.Context) (*ahead.Sleepers, error) {
 	namespace := func(pid int) string { link, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid)); return link } // it has ended
 	own := namespace(b.Init)
 	sleepers, err := ahead.Dump(ctx, c, pids, func(pid int) bool { return namespace(pid) == own })
-	return sleepers, errors.Join(err, c.End())
+	if failed := c.End(); failed != nil { // it may have left an image that they share half written
+		sleepers.Close()
+		return nil, errors.Join(err, failed)
+	}
+	return sleepers, err
 }
 
 // aheadLives tells whether the CRIU of a job's dump ahead is still there. It ends by itself: see [ahead.CRIU].
@@ -122,32 +131,76 @@ func (s *Dumper) endAhead(ctx context.Context) {
 	}
 }
 
+// SleepersImages returns the images that are to be at the target before the freeze, in the order of their names.
+func (m memoryAndSleepers) SleepersImages() []string {
+	if !slices.Contains(m.dumper.Readers, ahead.Word) {
+		return nil
+	}
+	return m.dumper.sleepers.Images()
+}
+
+// readSleepers reads their calls, so that the freeze need not.
+func (s *Dumper) readSleepers(b *sandbox.Box) {
+	if s.sleepers.Len() > 0 {
+		pids, _ := cgroup.Pids(b.Cgroups) // the freeze reports that
+		blocked.ObserveAll(slices.DeleteFunc(pids, func(pid int) bool { return asleep.Of(pid) == nil }))
+	}
+}
+
 // viewer is the CRIU of a dump, as the last round of memory sees it.
 type viewer struct {
 	*criu.Worker
-	*ahead.Sleepers
+	d      *dump
 	seized <-chan struct{}
 }
 
-// Pages waits for CRIU. Its stop ends the last calls, and only then does the kernel write down how long they had yet to sleep.
-func (v viewer) Pages(pid int) (named, vdso *memory.Pages) {
-	if v.Len() == 0 {
-		return nil, nil
-	}
-	<-v.seized
-	return v.Sleepers.Pages(pid)
-}
-
-// skipSleepers is called when CRIU holds all tasks, after the last look at memory.
-func (d *dump) skipSleepers() {
-	if d.sleepers == nil {
+// Held waits for CRIU. Its stop ends the last calls, and only then does the kernel write down how long they had yet to sleep.
+func (v viewer) Held() {
+	if v.d.sleepers.Len() == 0 {
 		return
 	}
-	pids, err := cgroup.Pids(d.cgroup)
-	if err == nil {
-		err = d.sleepers.Decide(pids)
+	<-v.seized
+	if pids, err := cgroup.Pids(v.d.cgroup); err == nil {
+		dumpedAgain(v.d.log, v.d.sleepers.Held(pids))
+	} else {
+		v.d.sleepers.Close()
 	}
+}
+
+// dumpedAgain takes an error after which there are no sleepers.
+func dumpedAgain(log *slog.Logger, err error) {
 	if err != nil {
-		d.log.Warn("processes that were dumped ahead are dumped again", "err", err)
+		log.Warn("processes that were dumped ahead are dumped again", "err", err)
 	}
+}
+
+// deliver moves the images of a complete dump to dir. A target that has not got the sleepers' gets them among those.
+func (s *Dumper) deliver(dir string) error {
+	d := s.dump
+	kept, err := d.sleepers.Name(d.images)
+	if d.sleepers != nil {
+		s.log.Info("skipped under the freeze", "processes", kept)
+	}
+	if err := cmp.Or(err, sys.EmptyDir(dir)); err != nil {
+		return err
+	}
+	if kept > 0 && !slices.Contains(s.Readers, ahead.Word) {
+		return ahead.Expand(d.images, d.sleepers.Dir(), dir)
+	}
+	return os.NewSyscallError("rename", unix.Rename(d.images, dir)) // os.Rename refuses an empty directory, too
+}
+
+// SleepersDir has the images of the sleepers, once the source has sent them.
+func (t *Restorer) SleepersDir() string { return t.ImageDir(t.id) + asleep.Suffix }
+
+// withSleepers returns a directory with complete images.
+func (t *Restorer) withSleepers(dir string) (string, error) {
+	if kept, err := ahead.Kept(dir); err != nil || len(kept) == 0 {
+		return dir, err
+	}
+	out := filepath.Join(t.workDir(t.id, roleTarget), "expanded")
+	if err := sys.EmptyDir(out); err != nil {
+		return "", err
+	}
+	return out, ahead.Expand(dir, t.SleepersDir(), out)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
@@ -140,7 +140,9 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 	for _, e := range b.External() {
 		d.opts.ExtMnt = append(d.opts.ExtMnt, &rpc.ExtMountMap{Key: proto.String(e.Destination), Val: proto.String(e.Key)})
 	}
-	d.sleepers.Offer(d.opts)
+	if err := d.sleepers.Offer(d.opts); err != nil {
+		return nil, err
+	}
 	return d, d.worker.PrepareDump(d.opts)
 }
 
@@ -164,12 +166,15 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 	}()
 	copying, stop := context.WithCancelCause(ctx) // ends also when CRIU has failed
 	defer stop(nil)
-	edits := d.calls.Edits(d.images)
+	if last == nil {
+		d.sleepers.Close()
+	}
+	edits := sync.OnceValue(func() blocked.Edits { return d.calls.Edits(d.images, d.sleepers.Threads()) }) // when there are images
 	d.ready.Store(new(func(image string) error {
 		if strings.HasPrefix(filepath.Base(image), "mm-") {
 			d.done.Add(1)
 		}
-		if err := edits.One(filepath.Base(image)); err != nil {
+		if err := edits().One(filepath.Base(image)); err != nil {
 			return err
 		}
 		return ready(image)
@@ -194,7 +199,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 		},
 		criu.PostDump: func(context.Context, int) error {
 			close(dumped)
-			err := errors.Join(ctx.Err(), admit(), edits.All(), save())
+			err := errors.Join(ctx.Err(), admit(), edits().All(), save())
 			if err == nil {
 				err = d.carry.Write(copying, d.images)
 			}
@@ -206,7 +211,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 		},
 	}
 	if last != nil {
-		d.memory.Begin(copying, last, viewer{d.worker, d.sleepers, admitting.Done()})
+		d.memory.Begin(copying, last, viewer{d.worker, d, admitting.Done()})
 		hooks[criu.QueryExtFiles] = func(context.Context, int) error {
 			defer holds()
 			if err := seized(); err != nil {
@@ -215,7 +220,9 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 			if err := d.memory.Looked(ctx); err != nil {
 				return err
 			}
-			d.skipSleepers()
+			if err := d.sleepers.Decide(d.calls); err != nil {
+				return err
+			}
 			files, err := tmpfs.pack(filepath.Join(d.images, tmpfsImage), d.pid, d.memory.File)
 			if len(files) > 0 {
 				err = d.worker.HideFiles(files)
@@ -319,15 +326,14 @@ func (d *dump) await(step <-chan struct{}) error {
 // showMappings reads the mappings of processes for CRIU. That begins with the first and this with the last, until they meet.
 func (d *dump) showMappings(complete <-chan struct{}) {
 	all, _ := cgroup.Pids(d.cgroup) // CRIU reads them as well
+	all = slices.DeleteFunc(all, func(pid int) bool { return asleep.Of(pid) != nil })
 	slices.Sort(all)
 	for i := len(all) - 1; i > int(d.done.Load()); i-- {
 		select {
 		case <-complete:
 			return
 		default:
-			if named, _ := d.sleepers.Pages(all[i]); named == nil {
-				_ = d.worker.ShowMappings(all[i])
-			}
+			_ = d.worker.ShowMappings(all[i])
 		}
 	}
 }
@@ -379,10 +385,7 @@ func (s *Dumper) Dump(ctx context.Context, dir string, last *memory.Round, ready
 	sent, err = s.dump.run(ctx, last, s.ownTmpfs(), ready)
 	s.growth.stop()
 	if err == nil {
-		err = sys.EmptyDir(dir)
-	}
-	if err == nil {
-		err = os.NewSyscallError("rename", unix.Rename(s.dump.images, dir)) // os.Rename refuses an empty directory, too
+		err = s.deliver(dir)
 	}
 	if err == nil {
 		err = wait.DoOrLeave(ctx, s.dump.box.SyncShared) // another host may read what this one has written
@@ -410,9 +413,6 @@ func (s *Dumper) EndDump(ctx context.Context) error {
 	s.dump = nil
 	d.freezer.DropFrozen()
 	s.logCRIUTime("dump", d.worker)
-	if d.sleepers != nil {
-		s.log.Info("skipped under the freeze", "processes", d.sleepers.Skipped())
-	}
 	if err == nil {
 		var ok bool
 		if ok, err = d.freezer.Settled(ctx); err == nil && !ok {

@@ -159,6 +159,7 @@ func (s *Dumper) armUnits(ctx context.Context, b *sandbox.Box) (err error) {
 		}
 		if err == nil {
 			s.carry.DetectAgain(judgesProcesses)
+			s.readSleepers(b)
 		}
 	}
 	s.dump.carry = s.carry
@@ -232,12 +233,14 @@ func (s *Dumper) thawTasks(fr cgroup.Freezer, m cgroups.Manager) error {
 	calls := s.calls
 	s.calls = nil
 	if frozen, _ := fr.Frozen(); !frozen {
+		s.sleepers.Close()
 		return fr.Thaw()
 	}
 	tids := cgroup.Threads(m)
 	if calls == nil { // a former agent froze it
 		calls = blocked.Sleepers(nil).Interrupted(tids, !fr.V2)
 	}
+	s.sleepers.Thaw(calls)
 	return errors.Join(fr.Recall(tids), calls.Thaw(fr.Thaw))
 }
 

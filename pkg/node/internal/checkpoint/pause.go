@@ -53,7 +53,8 @@ func (s *Dumper) WhileFrozen(ctx context.Context, recurring bool, f func() error
 // observe precedes a freeze. It waits for a moment when no thread is in a call that the freeze would cut short.
 func observe(ctx context.Context, m cgroups.Manager) (blocked.Sleepers, error) {
 	for start := time.Now(); ; {
-		before := blocked.Observe(cgroup.Threads(m))
+		pids, _ := cgroup.Pids(m) // the freeze reports that
+		before := blocked.ObserveAll(pids)
 		tid := before.Lingering()
 		if tid == 0 {
 			return before, nil

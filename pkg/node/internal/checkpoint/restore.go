@@ -35,6 +35,10 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 			return errors.New("it is being restored")
 		}
 	}
+	dir, err := t.withSleepers(dir)
+	if err != nil {
+		return err
+	}
 	endHeadroom, err := t.hold(ctx, dir, memory, begun)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/audit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/cgtree"
@@ -144,7 +145,7 @@ func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.
 
 // Carries names the kinds of state that this engine restores, and the highest resource limits that it can give.
 func (e *Engine) Carries() []string {
-	kinds := append(carry.Names(e.units(nil)), extendedDevices)
+	kinds := append(carry.Names(e.units(nil)), extendedDevices, ahead.Word)
 	kinds = append(kinds, kernelvars.Carries()...)
 	kinds = append(kinds, rlimit.Here().Words()...)
 	kinds = append(kinds, sockets.KernelLacks()...)

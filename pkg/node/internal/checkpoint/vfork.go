@@ -41,6 +41,7 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		if err := fr.Freeze(ctx); err != nil {
 			return err
 		}
+		dumpedAgain(s.log, s.sleepers.Frozen())
 		all, err := cgroup.Pids(m)
 		if err != nil {
 			return err
