@@ -192,8 +192,12 @@ type fileReceiver struct {
 }
 
 func newFileReceiver(images, console string, limit uint64) (*fileReceiver, error) {
+	return newReceiver(map[string]string{SetImages: images, SetConsole: console}, limit)
+}
+
+func newReceiver(dirs map[string]string, limit uint64) (*fileReceiver, error) {
 	r := &fileReceiver{dirs: map[string]*os.File{}, limit: limit, h: blake3.New()}
-	for set, dir := range map[string]string{SetImages: images, SetConsole: console} {
+	for set, dir := range dirs {
 		f, err := os.Open(dir)
 		if err != nil {
 			r.close()

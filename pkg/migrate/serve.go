@@ -133,6 +133,7 @@ type receiving struct {
 	stream   grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply]
 	tree     rootcopy.Trees
 	files    *fileReceiver
+	sleepers sleepersReceiver
 	round    *vzpb.TransferRound
 	final    *vzpb.TransferRoundEnd // of the last round under a freeze
 	complete bool
@@ -171,6 +172,10 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		return err
 	}
 	defer func() { r.files.close() }()
+	if r.sleepers, err = t.expectSleepers(); err != nil {
+		return err
+	}
+	defer r.sleepers.close()
 	kept, err := t.memory.open(t.memoryFile(), t.imageLimit(), open.Session)
 	if err != nil {
 		return err
@@ -272,14 +277,20 @@ func (r *receiving) frame(f *vzpb.TransferFrame) error {
 		r.memoryEnd(p.MemoryEnd)
 		return nil
 	case *vzpb.TransferFrame_File:
-		return r.files.open(p.File)
+		return r.receiverOf(p.File.GetSet()).open(p.File)
 	case *vzpb.TransferFrame_Data:
+		if r.sleepers.f != nil {
+			return r.sleepers.data(p.Data)
+		}
 		if r.files.f == nil {
 			return errors.New("data without a file")
 		}
 		return r.files.data(p.Data)
 	case *vzpb.TransferFrame_Files:
-		return r.files.whole(p.Files.Files)
+		if len(p.Files.Files) == 0 {
+			return nil
+		}
+		return r.receiverOf(p.Files.Files[0].GetFile().GetSet()).whole(p.Files.Files)
 	case *vzpb.TransferFrame_RoundEnd:
 		return r.roundEnd(p.RoundEnd)
 	case *vzpb.TransferFrame_Manifest:
@@ -311,6 +322,7 @@ func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 		}
 		return r.tree.CheckInodes()
 	}
+	r.sleepers.line()
 	if err := r.tree.Sync(r.ctx); err != nil {
 		return err
 	}
@@ -345,14 +357,14 @@ func (r *receiving) memoryEnd(e *vzpb.MemoryRoundEnd) {
 func (r *receiving) manifest(frame *vzpb.TransferManifest) error {
 	t, body, arrived := r.t, frame.Body, time.Now()
 	end := t.watch.begin(StageVerify)
-	if r.round != nil || r.files.f != nil {
+	if r.round != nil || r.files.f != nil || r.sleepers.f != nil {
 		return errors.New("the manifest came before the end of what it names")
 	}
 	m, err := DecodeManifest(body)
 	if err != nil {
 		return err
 	}
-	if err := m.verify(t.attempt, t.cfg.Node, r.tree.Sum(), r.files.files); err != nil {
+	if err := m.verify(t.attempt, t.cfg.Node, r.tree.Sum(), slices.Concat(r.files.files, r.sleepers.line())); err != nil {
 		return err
 	}
 	if m.Still == t.live() {

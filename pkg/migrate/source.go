@@ -60,6 +60,7 @@ type Source struct {
 	post      bool                           // what changes in memory is left here, and goes when the container runs there
 	copying   atomic.Pointer[memoryProgress] // nil: no round of memory is under way
 	twins     sourceTwins
+	sleepers  []File // the sum of their images, if this connection has sent any
 	early     []File // images that were sent during the dump
 	frozen    time.Time
 	hasty     atomic.Bool    // it stands still, and nobody has asked for a long freeze: the masters' deadline counts

@@ -103,7 +103,9 @@ func (s *Source) runningRounds(ctx context.Context, m cluster.Migration) error {
 	if err := s.memoryRounds(ctx); err != nil || !s.live() {
 		return err
 	}
-	s.dumpAhead(ctx)
+	if err := s.dumpAhead(ctx); err != nil {
+		return err
+	}
 	if s.unlinked > 0 { // they may have been closed during the copy
 		_ = s.countWork(ctx)
 	}
@@ -360,6 +362,7 @@ func (s *Source) ship(ctx context.Context, dir string, purpose vzpb.TransferDump
 	if err != nil {
 		return "", fmt.Errorf("transfer: %w", err)
 	}
+	files = append(files, s.sleepers...)
 	for _, f := range files {
 		s.stats.ImageBytes += f.Size
 	}

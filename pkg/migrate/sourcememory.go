@@ -109,18 +109,6 @@ func (s *Source) memoryRounds(ctx context.Context) error {
 	return nil
 }
 
-// aheadDumper is an optional interface of a [memory.Source], whose engine can dump sleeping processes while the container runs.
-type aheadDumper interface {
-	DumpAhead(ctx context.Context)
-}
-
-// dumpAhead comes after the rounds of memory, which stop each process once.
-func (s *Source) dumpAhead(ctx context.Context) {
-	if d, ok := s.mem.source.(aheadDumper); ok && !s.post {
-		d.DumpAhead(ctx)
-	}
-}
-
 // memoryRound sends what has changed and waits until the target has it. When it can't be read, the dump will have to.
 func (s *Source) memoryRound(ctx context.Context) error {
 	if s.mem.source == nil {

@@ -22,8 +22,10 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 			return nil
 		}
 		s.twins.lose()
+		s.sleepers = nil
 		return s.out.Connect(ctx)
 	}
+	s.sleepers = nil
 	memory := uint64(0)
 	if s.live() {
 		var err error

@@ -451,9 +451,11 @@ func (t *Target) verifyAgain() (*pagestore.Store, error) {
 		return nil, err
 	}
 	files, err := readFiles(t.images(), m.Files)
-	if err != nil {
+	sleepers, failed := readSleepers(t.sleepersDir())
+	if err = errors.Join(err, failed); err != nil {
 		return nil, fmt.Errorf("the images are gone: %w", err)
 	}
+	files = append(files, sleepers...)
 	for _, f := range m.Files {
 		if f.Set == SetConsole {
 			files = append(files, f)

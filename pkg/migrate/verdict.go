@@ -159,7 +159,7 @@ func (t *Target) discard(ctx context.Context) error {
 }
 
 func (t *Target) finish(ctx context.Context, step string, end cluster.TargetStep) error {
-	for _, dir := range []string{t.images(), t.consoleDir()} {
+	for _, dir := range []string{t.images(), t.consoleDir(), t.sleepersDir()} {
 		if err := os.RemoveAll(dir); err != nil {
 			t.log.Warn("checkpoint images were not removed", "err", err)
 		}

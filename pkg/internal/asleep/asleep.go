@@ -12,7 +12,7 @@ import (
 // Suffix is added to the directory of an attempt's images to name that of the sleepers' images on the target.
 const Suffix = ".sleepers"
 
-// Process is a sleeper. Its fields do not change.
+// Process is a sleeper. Its plain fields do not change.
 type Process struct {
 	Host    int   // its pid on this host
 	ID      int   // and in its container
@@ -22,6 +22,8 @@ type Process struct {
 	Own, VDSO *memory.Pages
 	// Sleeps tells whether it still has not run, and nobody has changed it. See kernel.Portrait for what that covers.
 	Sleeps func() bool
+	// Childless is only ever true under the freeze.
+	Childless atomic.Bool
 
 	woken atomic.Bool
 	memo  sync.Map

@@ -5,12 +5,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/internal/procmap"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 )
 
 // process is one look at the files of a process.
@@ -28,6 +31,9 @@ func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
 
 // inspect looks at the memory, and at each table of descriptors. The first thread may have ended before the others.
 func (p *process) inspect() error {
+	if z := asleep.Of(p.pid); z != nil {
+		return p.inspectSleeper(z)
+	}
 	if p.brief {
 		if err := cmp.Or(p.descriptors(p.pid), p.mappings(procDir(p.pid))); !ended(err) {
 			return err
@@ -171,18 +177,54 @@ func (p *process) hides(dir int, name string, st *unix.Statx_t) bool {
 // mappings finds the files that are mapped and were opened for writing. A shared mapping may be write-protected by now. A private one
 // changes nothing, but keeps the file from being closed.
 func (p *process) mappings(proc string) error {
+	return p.mappingsOf(proc, func(visit func(procmap.Mapping) error) error { return eachMapping(proc, p.brief, visit) })
+}
+
+func eachMapping(proc string, onlyShared bool, visit func(procmap.Mapping) error) error {
 	maps, err := openProc(proc+"/maps", unix.O_RDONLY)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(maps)
+	return procmap.Files(maps, onlyShared, visit)
+}
+
+// inspectSleeper reads the mappings of a process once, and passes over descriptors that are no files and hold none.
+func (p *process) inspectSleeper(z *asleep.Process) (err error) {
+	type key struct{}
+	if slices.ContainsFunc(z.Files, func(f asleep.File) bool { return !f.Stateless && !strings.HasPrefix(f.Link, "pipe:") }) {
+		err = p.descriptors(p.pid)
+	}
+	dir := procDir(p.pid)
+	all, failed := asleep.Remember(z, key{}, func() (all []procmap.Mapping, _ error) {
+		err := eachMapping(dir, false, func(m procmap.Mapping) error { all = append(all, m); return nil })
+		return all, err
+	})
+	err = cmp.Or(err, failed, p.mappingsOf(dir, func(visit func(procmap.Mapping) error) error {
+		for _, m := range all {
+			if !m.Shared && p.brief {
+				continue
+			}
+			if err := visit(m); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
+	if ended(err) {
+		return nil
+	}
+	return err
+}
+
+func (p *process) mappingsOf(proc string, each func(func(procmap.Mapping) error) error) (err error) {
 	files := -1
 	defer func() {
 		if files >= 0 {
 			unix.Close(files)
 		}
 	}()
-	return procmap.Files(maps, p.brief, func(m procmap.Mapping) error {
+	return each(func(m procmap.Mapping) error {
 		if !m.Shared && !p.tree.btrfs { // one look at the file costs less than one at each of its mappings
 			if m.Device == p.tree.dev {
 				p.open[inode{m.Device, m.Inode}] = struct{}{}

@@ -170,7 +170,12 @@ func (s *Sleepers) Len() int {
 }
 
 // Dir has their images.
-func (s *Sleepers) Dir() string { return s.dir }
+func (s *Sleepers) Dir() string {
+	if s == nil {
+		return ""
+	}
+	return s.dir
+}
 
 // Images returns the paths of those, in the order of their names.
 func (s *Sleepers) Images() (paths []string) {
@@ -227,17 +232,18 @@ func (s *Sleepers) Frozen() error {
 	s.files, s.kept = make(openFiles, len(s.ids)), kept{}
 	var still []byte
 	s.keep(func(p *sleeper) bool {
-		more := still
+		more, childless := still, true
 		if !s.sleeps(p, func(t *thread, now *kernel.Portrait) {
 			children := 0
 			if now.HasChildren {
-				children = 1
+				children, childless = 1, false
 			}
 			more = appendWords(more, p.Host, t.tid, t.id, children)
 		}) || !s.files.look(s.wires, p) {
 			return false
 		}
 		still = more
+		p.Childless.Store(childless)
 		return true
 	})
 	s.frozen.Store(true)
@@ -333,6 +339,7 @@ func (s *Sleepers) Thaw(calls blocked.Calls) {
 	defer s.mu.Unlock()
 	looked := s.frozen.Swap(false)
 	s.keep(func(p *sleeper) bool {
+		p.Childless.Store(false)
 		for i := range p.threads {
 			t := &p.threads[i]
 			now, ok := s.wires.Glance(t.Thread)

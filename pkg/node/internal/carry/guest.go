@@ -35,6 +35,9 @@ type Guest struct {
 	// Here: it is no container but the calling thread, whose id is Init.
 	Here bool
 
+	// SleepersImages is the directory with the images that a dump may lack; empty: none.
+	SleepersImages string
+
 	// Features are those of this host's CRIU; once the target is known, only those that its CRIU has too.
 	Features []string
 

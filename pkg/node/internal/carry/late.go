@@ -2,6 +2,8 @@ package carry
 
 import (
 	"fmt"
+	"iter"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -13,7 +15,7 @@ import (
 // A blocker may appear between the last check and the freeze. A whole check under each freeze would lengthen all of them, so only the units
 // that judge processes and their descriptors look again, and only if the container has others than those that they have found in order.
 
-// member is a descriptor of a process or, with the number -1, its tracer and threads.
+// member is a descriptor of a process or, with the number -1, its tracer and threads. A sleeper is one member.
 type member struct {
 	host, fd int
 	what     string
@@ -27,6 +29,10 @@ func outline(g *Guest) map[member]bool {
 	}
 	members := map[member]bool{}
 	for _, p := range all {
+		if p.asleep != nil {
+			members[memberOf(File{Process: p})] = true
+			continue
+		}
 		members[member{p.Host, -1, fmt.Sprint(proc.Field(p.Status, "TracerPid"), g.Threads(p))}] = true
 		for _, f := range p.Files {
 			members[member{p.Host, f.FD, f.Link}] = true
@@ -37,6 +43,9 @@ func outline(g *Guest) map[member]bool {
 
 // Threads is a snapshot of the threads of a process, by their ids on this host.
 func (g *Guest) Threads(p *Process) []int {
+	if p.asleep != nil {
+		return p.asleep.Threads
+	}
 	if proc.Field(p.Status, "Threads") == "1" {
 		return []int{p.Host}
 	}
@@ -47,7 +56,22 @@ func (g *Guest) Threads(p *Process) []int {
 
 // Checked tells a [Detector] that looks again at the freeze that the last check has found a descriptor in order. One whose work for each is long skips it.
 func (g *Guest) Checked(f File) bool {
-	return g.late && g.cleared[member{f.Process.Host, f.FD, f.Link}]
+	return g.late && g.cleared[memberOf(f)]
+}
+
+func memberOf(f File) member {
+	if f.Process.asleep != nil {
+		return member{f.Process.Host, -1, "asleep"}
+	}
+	return member{f.Process.Host, f.FD, f.Link}
+}
+
+// Unchecked is [While] for a [Detector]. When that looks again at the freeze, it leaves out the sleepers that the last check has found in order.
+func (g *Guest) Unchecked(all []*Process) iter.Seq[*Process] {
+	if g.late {
+		all = slices.DeleteFunc(slices.Clone(all), func(p *Process) bool { return p.asleep != nil && g.Checked(File{Process: p}) })
+	}
+	return While(g, all)
 }
 
 // doubt forgets the check of a file that sends signals, as a watched directory does, and of a pipe in packet mode: it may have become so since.
@@ -58,7 +82,7 @@ func (g *Guest) doubt(f File) error {
 	}
 	state, err := f.State()
 	if state.Signals || state.Flags&unix.O_ASYNC != 0 || pipe && state.Flags&unix.O_DIRECT != 0 {
-		delete(g.cleared, member{f.Process.Host, f.FD, f.Link})
+		delete(g.cleared, memberOf(f))
 	}
 	return err
 }

@@ -56,7 +56,7 @@ func (g *Guest) Roots() ([]*Process, error) {
 		all, err := g.Processes()
 		seen := map[string]bool{}
 		for _, p := range all {
-			if ns, err := os.Readlink(p.Proc("ns/mnt")); err == nil && !seen[ns] {
+			if ns, err := p.Namespace("mnt"); err == nil && !seen[ns] {
 				if root, _ := os.Readlink(p.Proc("root")); root == "/" {
 					seen[ns], roots = true, append(roots, p)
 				}

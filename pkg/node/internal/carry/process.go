@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
@@ -26,7 +27,8 @@ type Process struct {
 	// LongPaths: one of its files has a path of more than [MaxPath] bytes. Files lacks those that the kernel does not name.
 	LongPaths bool
 	pidfd     int
-	listed    time.Time // its files
+	listed    time.Time       // its files
+	asleep    *asleep.Process // nil: it may have run since any earlier look
 }
 
 // MaxPath is the longest path that is restored, in bytes. CRIU adds to it, within PATH_MAX.
@@ -39,6 +41,7 @@ type File struct {
 	Link    string // target of /proc/PID/fd/FD
 	// lockable: the process runs, and may be about to release a lock by closing the file.
 	lockable bool
+	idle     bool // a sleeper's, and stateless
 }
 
 // Ref names a descriptor on both hosts.
@@ -64,6 +67,9 @@ func (g *Guest) Processes() ([]*Process, error) {
 			err error
 		}
 		var all []*Process
+		if !g.Running() {
+			all, pids = sleepers(pids)
+		}
 		for _, r := range quick.Map(pids, func(pid int) result { p, err := g.readProcess(pid, depth); return result{p, err} }) {
 			if r.err == nil {
 				g.onRefresh = append(g.onRefresh, func() { unix.Close(r.pidfd); r.pidfd = -1 })
@@ -84,8 +90,8 @@ func (g *Guest) readProcess(pid, depth int) (p *Process, err error) {
 	if err := g.Err(); err != nil {
 		return nil, err
 	}
-	p = &Process{Host: pid}
-	if p.Status, err = proc.ReadFile(p.Proc("status")); err != nil {
+	p = &Process{Host: pid, asleep: asleep.Of(pid)}
+	if err := p.readStatus(); err != nil {
 		return nil, err
 	}
 	ids := proc.IDs(p.Status)
@@ -102,7 +108,7 @@ func (g *Guest) readProcess(pid, depth int) (p *Process, err error) {
 	err = each(pid, func(l procfd.Link) {
 		n, err := l.Target(buf[:])
 		if p.LongPaths = p.LongPaths || n > MaxPath || err == unix.ENAMETOOLONG; err == nil { // else it was closed meanwhile
-			p.Files = append(p.Files, File{p, l.FD, string(buf[:n]), l.Lockable})
+			p.Files = append(p.Files, File{Process: p, FD: l.FD, Link: string(buf[:n]), lockable: l.Lockable})
 		}
 	})
 	if p.listed = time.Now(); err != nil {
@@ -173,12 +179,12 @@ func (g *Guest) With(r Ref, use func(fd int) error) error {
 	return f.With(use)
 }
 
-// EachFile visits the descriptors whose link has a prefix, and skips those that are closed meanwhile.
+// EachFile visits the descriptors whose link has a prefix. It skips those that are closed meanwhile, and under the freeze the stateless ones of sleepers.
 func (g *Guest) EachFile(prefix string, visit func(File) error) error {
 	all, err := g.Processes()
 	for _, p := range all {
 		for _, f := range p.Files {
-			if !strings.HasPrefix(f.Link, prefix) {
+			if f.idle || !strings.HasPrefix(f.Link, prefix) {
 				continue
 			}
 			if err := g.Err(); err != nil {
@@ -197,7 +203,15 @@ func (p *Process) Proc(name string) string { return "/proc/" + strconv.Itoa(p.Ho
 
 // Dup duplicates a descriptor of the process into the agent.
 func (p *Process) Dup(fd int) (int, error) {
-	dup, err := unix.PidfdGetfd(p.pidfd, fd, 0)
+	pidfd := p.pidfd
+	if pidfd < 0 && p.asleep != nil {
+		var err error
+		if pidfd, err = unix.PidfdOpen(p.Host, 0); err != nil {
+			return -1, os.NewSyscallError("pidfd_open", err)
+		}
+		defer unix.Close(pidfd)
+	}
+	dup, err := unix.PidfdGetfd(pidfd, fd, 0)
 	return dup, os.NewSyscallError("pidfd_getfd", err)
 }
 

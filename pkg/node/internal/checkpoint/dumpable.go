@@ -40,7 +40,8 @@ func (*dumpable) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 			found = append(found, p.Blocker("limits", fmt.Sprintf("has a descriptor above number %d, which leaves CRIU no room for its own", highest),
 				"try again later, raise the agents' limit on open files, or "+carry.RestartRemedy))
 		}
-		if tooLimited(p.Host, len(p.Files)) {
+		type key struct{}
+		if carry.Remember(p, key{}, func() bool { return tooLimited(p.Host, len(p.Files)) }) {
 			found = append(found, p.Blocker("limits", "has a limit on open files or file size that is too low for a dump", "try again later, or raise the limit"))
 		}
 	}
@@ -81,7 +82,7 @@ func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range all {
+	for p := range g.Unchecked(all) {
 		parent, _ := strconv.Atoi(proc.Field(p.Status, "PPid"))
 		if sessions == 0 && p.Host != g.Init && !slices.Contains(hosts, parent) {
 			found = append(found, p.Blocker("process", "was started from outside", "end it"))

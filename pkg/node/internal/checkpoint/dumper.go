@@ -152,6 +152,7 @@ func (s *Dumper) armUnits(ctx context.Context, b *sandbox.Box) (err error) {
 	if s.carry == nil {
 		g := s.guest(b, func(v storage.Volume) bool { return s.InPlace || stableUnless(s.NewInodes)(v) })
 		identify(ctx, g, b, s.forecast)
+		g.SleepersImages = s.sleepers.Dir()
 		var units func() []carry.Unit
 		if units, err = s.sourceUnits(b); err == nil {
 			readers := s.Readers

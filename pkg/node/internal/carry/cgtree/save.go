@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
@@ -171,6 +172,9 @@ func members(dir string) (pids []int, err error) {
 
 // containerPid translates a host pid. ok is false for a process of the host, such as CRIU, and for one that has ended.
 func containerPid(pid int) (id int, ok bool) {
+	if p := asleep.Of(pid); p != nil {
+		return p.ID, true
+	}
 	status, _ := proc.Read(pid, "status")
 	if ids := proc.IDs(status); len(ids) > 1 {
 		return ids[1], true

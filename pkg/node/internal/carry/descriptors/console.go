@@ -15,6 +15,11 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
+// Arm implements [carry.Armer].
+func (*Kinds) Arm(g *carry.Guest) error {
+	return g.EachSleeper(func(p *carry.Process) { controlledBy([]*carry.Process{p}, 0) })
+}
+
 // Dumped implements [carry.Editor]. It gives the console its session. Of a terminal whose master is outside, CRIU asks only the first
 // process that has it open, and the kernel answers only members of the session. But that process may be init, beside a getty.
 func (*Kinds) Dumped(g *carry.Guest, images string) error {
@@ -49,7 +54,13 @@ func (*Kinds) Dumped(g *carry.Guest, images string) error {
 // controlledBy returns the session and the foreground group of a terminal, by their ids in the container; 0 if it has no session.
 func controlledBy(all []*carry.Process, device uint32) (session, group uint32) {
 	for _, p := range all {
-		terminal, leader, _ := sessionOf(p)
+		type key struct{}
+		type membership struct {
+			terminal uint32
+			leader   bool
+		}
+		m := carry.Remember(p, key{}, func() (m membership) { m.terminal, m.leader, _ = sessionOf(p); return m })
+		terminal, leader := m.terminal, m.leader
 		if terminal != device {
 			continue
 		}

@@ -59,7 +59,7 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for p := range carry.While(g, all) {
+	for p := range g.Unchecked(all) {
 		for f := range carry.While(g, p.Files) {
 			if g.Checked(f) {
 				continue

@@ -32,6 +32,9 @@ func findHolders(g *carry.Guest, processes []*carry.Process, looks func(proc.Map
 	var all []heldLock
 	index := map[kernel.ID][]int{} // in all, by open file
 	for p := range carry.While(g, processes) {
+		if !g.Running() && !p.MayShareFiles() { // see [MappedLocks.Save]
+			continue
+		}
 		var space kernel.ID
 		maps, _ := proc.Maps(p.Host) // none if it has exited
 		for m := range maps {
@@ -73,6 +76,9 @@ func findHolders(g *carry.Guest, processes []*carry.Process, looks func(proc.Map
 func sharesLockedFile(g *carry.Guest, processes []*carry.Process) bool {
 	locked, seen := errors.New("locked"), map[[2]uint64]bool{}
 	for p := range carry.While(g, processes) {
+		if !p.MayShareFiles() {
+			continue
+		}
 		maps, err := unix.Open(p.Proc("maps"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err == nil {
 			err = procmap.Files(maps, true, func(m procmap.Mapping) error {

@@ -80,7 +80,7 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 		}
 	}
 	processes, err := g.Processes()
-	for p := range carry.While(g, processes) {
+	for p := range g.Unchecked(processes) {
 		for f := range carry.While(g, p.Files) {
 			add(p, f.Link, f.Path())
 		}

@@ -45,7 +45,7 @@ func eachNested(g *carry.Guest, visit func(inside *carry.Guest, members []*carry
 	var order []string
 	members := map[string][]*carry.Process{}
 	for _, p := range all {
-		if link, err := os.Readlink(p.Proc("ns/ipc")); err == nil && link != own {
+		if link, err := p.Namespace("ipc"); err == nil && link != own {
 			if members[link] == nil {
 				order = append(order, link)
 			}

@@ -59,7 +59,7 @@ func namespaces(g *carry.Guest) (all []namespace, err error) {
 	}
 	seen := map[string]bool{}
 	for _, p := range processes {
-		id, err := os.Readlink(p.Proc("ns/mnt"))
+		id, err := p.Namespace("mnt")
 		if err != nil || seen[id] {
 			continue
 		}

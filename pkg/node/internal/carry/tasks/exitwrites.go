@@ -54,6 +54,9 @@ func (u *ExitWrites) Detect(g *carry.Guest) (found []cluster.Blocker, err error)
 	u.mapped = map[int][]proc.Mapping{}
 	all, err := g.Processes()
 	for p := range carry.While(g, all) {
+		if !p.MayShareFiles() {
+			continue
+		}
 		var shared []proc.Mapping
 		maps, _ := proc.Maps(p.Host)
 		for m := range maps {
@@ -89,9 +92,13 @@ func (u *ExitWrites) Detect(g *carry.Guest) (found []cluster.Blocker, err error)
 func (u *ExitWrites) Save(g *carry.Guest) error { return carry.Refuse(u.Detect(g)) }
 
 // Dumped implements [carry.Editor]: only a thread itself can tell which word it clears. A C library keeps it beside the list's head.
-func (u *ExitWrites) Dumped(_ *carry.Guest, images string) error {
+func (u *ExitWrites) Dumped(g *carry.Guest, images string) error {
 	for id, shared := range u.mapped {
-		img, err := criuimg.Open(filepath.Join(images, fmt.Sprintf("core-%d.img", id)), &criu_core.CoreEntry{})
+		name := fmt.Sprintf("core-%d.img", id)
+		img, err := criuimg.Open(filepath.Join(images, name), &criu_core.CoreEntry{})
+		if carry.Gone(err) && g.SleepersImages != "" {
+			img, err = criuimg.Open(filepath.Join(g.SleepersImages, name), &criu_core.CoreEntry{})
+		}
 		if carry.Gone(err) { // it was killed
 			continue
 		}

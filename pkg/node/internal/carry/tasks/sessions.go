@@ -37,7 +37,13 @@ func checkSessions(g *carry.Guest, all []*carry.Process) []cluster.Blocker {
 	t := &tree{members: map[int]*member{}, stock: !g.CRIUHas("sessions")}
 	var order []*member
 	add := func(pid int, p *carry.Process, zombie bool) {
-		if st, ok := readStat(pid); ok && st.zombie == zombie && t.members[pid] == nil {
+		st, ok := stat{}, false
+		if zombie {
+			st, ok = readStat(pid)
+		} else {
+			st, ok = statOf(p)
+		}
+		if ok && st.zombie == zombie && t.members[pid] == nil {
 			t.members[pid] = &member{stat: st, pid: pid, process: p}
 			order = append(order, t.members[pid])
 		}
@@ -46,6 +52,9 @@ func checkSessions(g *carry.Guest, all []*carry.Process) []cluster.Blocker {
 		add(p.Host, p, false)
 	}
 	for _, p := range all {
+		if p.Childless() {
+			continue
+		}
 		for _, tid := range g.Threads(p) {
 			children, _ := proc.Read(p.Host, fmt.Sprintf("task/%d/children", tid))
 			for field := range strings.FieldsSeq(children) {

@@ -62,12 +62,21 @@ var procFiles = []procFile{
 	{"autogroup", true, "0", func(text string) string { _, nice, _ := strings.Cut(text, " nice "); return strings.TrimSpace(nice) }},
 }
 
-func (f procFile) read(tid int) string {
-	text, _ := proc.Read(tid, f.name)
-	if text == "" {
-		return ""
-	}
-	return f.value(text)
+// readProcFiles returns their values, which are empty for those that a thread does not have.
+func readProcFiles(p *carry.Process, tid int) []string {
+	type key int
+	return carry.Remember(p, key(tid), func() []string {
+		values := make([]string, len(procFiles))
+		for i, f := range procFiles {
+			if f.ofProcess && tid != p.Host {
+				continue
+			}
+			if text, _ := proc.Read(tid, f.name); text != "" {
+				values[i] = f.value(text)
+			}
+		}
+		return values
+	})
 }
 
 // inherited is what the container's threads have unless they change it.
@@ -121,6 +130,16 @@ func parseCPUs(list string) (set unix.CPUSet) {
 	return set
 }
 
+// Arm implements [carry.Armer].
+func (*Settings) Arm(g *carry.Guest) error {
+	return g.EachSleeper(func(p *carry.Process) {
+		for _, tid := range g.Threads(p) {
+			readProcFiles(p, tid)
+			idOf(p, tid)
+		}
+	})
+}
+
 // Save implements [carry.Saver].
 func (u *Settings) Save(g *carry.Guest) error {
 	in, err := u.inherited()
@@ -167,11 +186,8 @@ func (in *inherited) differences(p *carry.Process, tid int) (s threadSettings, w
 		}
 		s.Scheduling, what = attr, "the scheduling attributes of a thread"
 	}
-	for _, f := range procFiles {
-		if f.ofProcess && tid != p.Host || realtime && !f.ofProcess { // a real-time thread has no timer slack
-			continue
-		}
-		if value := f.read(tid); value != "" && value != f.inherited {
+	for i, value := range readProcFiles(p, tid) {
+		if f := procFiles[i]; value != "" && value != f.inherited && (f.ofProcess || !realtime) { // a real-time thread has no timer slack
 			if s.Files == nil {
 				s.Files = map[string]string{}
 			}

@@ -2,6 +2,7 @@
 package tasks
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,7 +30,8 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 		return nil, err
 	}
 	all, err := g.Processes()
-	for p := range carry.While(g, all) {
+	unchecked := slices.Collect(g.Unchecked(all))
+	for p := range carry.While(g, unchecked) {
 		threads := g.Threads(p)
 		for _, tid := range threads {
 			found = append(found, checkThread(g, p, tid)...)
@@ -37,7 +39,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 		found = append(found, checkTimers(g, p, threads)...)
 		found = append(found, checkMarks(g, p)...)
 	}
-	found = slices.Concat(found, checkSharing(all), checkLimits(g, all), checkRegisters(g, all))
+	found = slices.Concat(found, checkSharing(unchecked), checkLimits(g, unchecked), checkRegisters(g, unchecked))
 	return append(found, checkSessions(g, all)...), err
 }
 
@@ -45,6 +47,9 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Processes()
 	for p := range carry.While(g, all) {
+		if p.Asleep() {
+			continue
+		}
 		if proc.Mask(p.Status, "SigPnd")&(1<<(unix.SIGKILL-1)) != 0 {
 			found = append(found, p.Blocker("process", "was killed and has not ended", "try again when it has"))
 		}
@@ -78,9 +83,16 @@ func silentlyLost(g *carry.Guest) (found []cluster.Blocker, err error) {
 		return nil, err
 	}
 	spaces := newNamespaces(g)
+	type key struct { // all else that the answer depends on
+		init               string
+		nested, semaphores bool
+	}
+	init, nested := fmt.Sprint(spaces.init), g.CRIUHas("nested-namespaces")
 	for p := range carry.While(g, all) {
-		found = append(found, spaces.checkProcess(p, g.Threads(p))...)
-		found = append(found, checkExitSignal(p)...)
+		threads := g.Threads(p)
+		found = append(found, carry.Remember(p, key{init, nested, p.Asleep() && len(threads) > 1 && hasSemaphores(g)}, func() []cluster.Blocker {
+			return append(spaces.checkProcess(p, threads), checkExitSignal(p)...)
+		})...)
 	}
 	return found, nil
 }

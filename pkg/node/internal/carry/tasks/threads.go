@@ -29,7 +29,8 @@ func statusOf(p *carry.Process, tid int) string {
 
 // idOf is a thread's id in its container, 0 if it has exited.
 func idOf(p *carry.Process, tid int) int {
-	ids := proc.IDs(statusOf(p, tid))
+	type key int
+	ids := carry.Remember(p, key(tid), func() []int { return proc.IDs(statusOf(p, tid)) })
 	if len(ids) == 0 {
 		return 0
 	}
@@ -167,7 +168,7 @@ func firstPolicy(p *carry.Process, tid int) string {
 
 // checkExitSignal finds a child that tells its parent of its end by another signal than SIGCHLD.
 func checkExitSignal(p *carry.Process) []cluster.Blocker {
-	if st, ok := readStat(p.Host); ok && p.PID != 1 && st.exitSignal != int(unix.SIGCHLD) {
+	if st, ok := statOf(p); ok && p.PID != 1 && st.exitSignal != int(unix.SIGCHLD) {
 		return []cluster.Blocker{passing(p.Blocker("process", "was cloned with another exit signal than SIGCHLD", endIt))}
 	}
 	return nil
@@ -178,6 +179,16 @@ type stat struct {
 	zombie                             bool
 	parent, group, session, exitSignal int
 	exitCode                           int
+}
+
+func statOf(p *carry.Process) (stat, bool) {
+	type key struct{}
+	type result struct {
+		stat
+		ok bool
+	}
+	r := carry.Remember(p, key{}, func() (r result) { r.stat, r.ok = readStat(p.Host); return r })
+	return r.stat, r.ok
 }
 
 func readStat(pid int) (stat, bool) {
