@@ -8,7 +8,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
-// While a process sleeps its mappings stay as they are, nobody injects code, and the kernel marks no page of a file. So all its own pages are watched.
+// While a process sleeps its mappings stay as they are, and nobody injects code. So all its own pages are watched, also those in mappings of files.
 
 // settled is a process since it was found asleep.
 type settled struct {
@@ -41,8 +41,13 @@ func (t *Tracker) sleeper(pid int, running bool) (p Process, ok bool) {
 	}
 	p.Pid = pid
 	if !running {
-		err := last(s, w, w.settled.maps, &p)
-		return p, err == nil && slices.Equal(p.Own, w.settled.own)
+		before := w.settled
+		if err = last(s, w, before.maps, &p); err == nil && p.marked {
+			w.unsettle(pid)
+			p = Process{Pid: pid}
+			err = last(s, w, before.maps, &p)
+		}
+		return p, err == nil && slices.Equal(p.Own, before.own)
 	}
 	for _, m := range w.settled.maps {
 		if written(s, w, m, &p) != nil { // it has ended. If not, what was protected is lost
@@ -69,7 +74,7 @@ func (w *watched) settle(s *scanner, z *asleep.Process) bool {
 		if next = next && !m.Shared(); !dumped(m) && m.Path != "[vdso]" { // a debugger can write to that
 			continue
 		}
-		w.settled.maps, next = append(w.settled.maps, mapping{m.Start, m.End, true, next}), true
+		w.settled.maps, next = append(w.settled.maps, mapping{m.Start, m.End, true, m.Inode != "0", next}), true
 		if w.fd >= 0 && m.Inode != "0" && s.count(own(m.Start, m.End), 1) > 0 && z.Still() {
 			_ = uffd.FD(w.fd).Register(m.Start, m.End, uffd.WriteProtected) // what the kernel refuses is compared
 		}

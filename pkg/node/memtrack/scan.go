@@ -153,6 +153,7 @@ type mapping struct {
 	start, end uint64
 	// watchable: anonymous, since the kernel marks pages of files for other reasons, too; and not code, into which CRIU writes for a moment.
 	watchable bool
+	file      bool // a sleeper's, and watchable all the same
 	next      bool // no other mapping is between this one and the one before it in the list
 }
 
@@ -162,7 +163,7 @@ func mappings(pid int) (all []mapping, err error) {
 	next := false
 	for m := range maps {
 		if dumped(m) {
-			all = append(all, mapping{m.Start, m.End, m.Inode == "0" && m.Permissions[2] != 'x', next})
+			all = append(all, mapping{start: m.Start, end: m.End, watchable: m.Inode == "0" && m.Permissions[2] != 'x', next: next})
 		}
 		next = dumped(m)
 	}

@@ -33,6 +33,8 @@ type Process struct {
 	Own, Guards []Run
 	// Anew: nothing that was said of this process before counts any more: what was known for sure is not.
 	Anew bool
+
+	marked bool // a page of a sleeper's file was swapped out, or has gone and left a mark
 }
 
 // Tracker watches the processes that it is shown. Not safe for concurrent use.
@@ -323,6 +325,7 @@ func last(s *scanner, w *watched, maps []mapping, p *Process) error {
 					p.Guards = appendRun(p.Guards, first, pages)
 				} else {
 					p.Own = appendRun(p.Own, first, pages)
+					p.marked = p.marked || m.file && r.categories&(isPresent|isProtectable) == isProtectable
 					watched := m.watchable && w.fd >= 0 && r.categories&isProtectable != 0
 					if !watched || r.categories&isWritten != 0 {
 						p.changed(r.start, end, watched)
