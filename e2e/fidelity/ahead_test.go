@@ -1,6 +1,7 @@
 package fidelity
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -8,11 +9,13 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
@@ -133,6 +136,37 @@ func TestSleepersAreSkipped(t *testing.T) {
 	g.migrateWithChanges()
 	if n := g.lastCount("skipped under the freeze"); n != len(g.fixtures) {
 		t.Errorf("%d processes were skipped, want %d", n, len(g.fixtures))
+	}
+}
+
+// A target that does not take their images before the freeze gets complete ones.
+func TestSleepersForAnOlderTarget(t *testing.T) {
+	g := newGated(t, "kept_stateless_files", "kept_poll")
+	without(t, "kept-sleepers")
+	g.migrateWithChanges()
+	if n := g.lastCount("skipped under the freeze"); n != len(g.fixtures) {
+		t.Errorf("%d processes were skipped, want %d", n, len(g.fixtures))
+	}
+}
+
+func TestSleepersAtARestartedTarget(t *testing.T) {
+	g := newGated(t, "kept_stateless_files", "kept_poll")
+	staged := g.trap(g.destination, failpoint.Journal("target", "staged").After(), failpoint.Kill)
+	defer staged.Release()
+	ctx, end := context.WithCancel(t.Context())
+	var restarting sync.WaitGroup
+	defer restarting.Wait()
+	defer end()
+	restarting.Go(func() {
+		for range wait.Ticks(ctx, 100*time.Millisecond) {
+			if staged.Reached() {
+				_ = c.Lab.Start(g.destination) // else the migration fails
+			}
+		}
+	})
+	g.migrateWithChanges()
+	if !staged.Reached() {
+		t.Error("the target's agent was not killed")
 	}
 }
 

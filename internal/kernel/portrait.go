@@ -117,20 +117,36 @@ func store(word int) asm.Instruction { return asm.StoreMem(out, int16(8*word), a
 
 // readWords begins such a program.
 func readWords(words []word, first int) asm.Instructions {
-	const structure = asm.R8
+	const structure, room = asm.R8, 256 // bytes on the stack
 	code := asm.Instructions{asm.Mov.Reg(out, asm.R1), asm.LoadMem(subject, out, 0, asm.DWord)}
 	var reached []uint64
-	for i, w := range words {
-		pointers, own := w.via[:len(w.via)-1], w.via[len(w.via)-1]
+	for i := 0; i < len(words); {
+		pointers, own := words[i].place()
 		if i == 0 || !slices.Equal(pointers, reached) {
 			code, reached = append(code, asm.Mov.Reg(structure, subject)), pointers
 			for _, offset := range pointers {
 				code = append(code, Read(structure, structure, int32(offset), asm.DWord)...)
 			}
 		}
-		code = append(append(code, Read(asm.R0, structure, int32(own), asm.DWord)...), store(first+i))
+		n := 1 // words that one call reads
+		for ; i+n < len(words) && 8*n < room; n++ {
+			if via, next := words[i+n].place(); !slices.Equal(via, pointers) || next != own+8*uint64(n) {
+				break
+			}
+		}
+		code = append(code,
+			asm.Mov.Reg(asm.R3, structure), asm.Add.Imm(asm.R3, int32(own)), asm.Mov.Reg(asm.R1, asm.RFP), asm.Add.Imm(asm.R1, -room),
+			asm.Mov.Imm(asm.R2, int32(8*n)), asm.FnProbeReadKernel.Call())
+		for k := range n {
+			code = append(code, asm.LoadMem(asm.R0, asm.RFP, int16(8*k-room), asm.DWord), store(first+i+k))
+		}
+		i += n
 	}
 	return code
+}
+
+func (w word) place() (pointers []uint64, own uint64) {
+	return w.via[:len(w.via)-1], w.via[len(w.via)-1]
 }
 
 // readWire continues it for a thread. find looks up the tripwire.

@@ -6,6 +6,7 @@
 #include <sched.h>
 #include <setjmp.h>
 #include <sys/epoll.h>
+#include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/shm.h>
@@ -158,6 +159,62 @@ FIXTURE(kept_shared_memory)
 	wake();
 }
 
+/* Each open file keeps its flags and its holders, although a dump has few of them. */
+FIXTURE(kept_stateless_files)
+{
+	int first = SYS(open("/dev/null", O_RDWR)), shared = SYS(open("/dev/null", O_RDWR)), own, twice, again, appends, locked;
+
+	SLEEPER(own = SYS(open("/dev/null", O_RDWR | O_CLOEXEC)), twice = SYS(open("/dev/null", O_RDWR)), again = SYS(dup(twice));
+		appends = SYS(open("/dev/null", O_WRONLY | O_APPEND)), locked = SYS(open("/dev/full", O_RDWR)), SYS(flock(locked, LOCK_EX));
+		doze(), SYS(fcntl(twice, F_SETFL, O_NONBLOCK));
+		CHECK(fcntl(again, F_GETFL) & O_NONBLOCK && fcntl(shared, F_GETFL) & O_NONBLOCK && fcntl(appends, F_GETFL) & O_APPEND);
+		CHECK(!((fcntl(own, F_GETFL) | fcntl(first, F_GETFL)) & (O_NONBLOCK | O_APPEND)) && fcntl(own, F_GETFD) == FD_CLOEXEC));
+	ahead(), freeze();
+	SYS(fcntl(shared, F_SETFL, O_NONBLOCK));
+	CHECK(flock(SYS(open("/dev/full", O_RDWR)), LOCK_EX | LOCK_NB) == -1);
+	wake();
+}
+
+/* The agent reads these under the freeze. */
+FIXTURE(kept_settings)
+{
+	const int of_thread = 1, idle = 3 << 13;
+	cpu_set_t one = {};
+
+	SLEEPER(doze(), sched_getaffinity(0, sizeof one, &one), CHECK(CPU_COUNT(&one) == 1 && syscall(SYS_ioprio_get, of_thread, 0) == idle));
+	ahead();
+	CPU_SET(sched_getcpu(), &one);
+	SYS(sched_setaffinity(sleeper, sizeof one, &one)), SYS(syscall(SYS_ioprio_set, of_thread, sleeper, idle));
+	freeze(), wake();
+}
+
+FIXTURE(kept_namespaces)
+{
+	char name[8];
+
+	SLEEPER(SYS(unshare(CLONE_NEWUTS | CLONE_NEWNS)), SYS(sethostname("own", 3)), doze(), gethostname(name, sizeof name), CHECK(!strcmp(name, "own")));
+	ahead(), freeze(), wake();
+}
+
+/* Its child ends after the dump ahead, and leaves it a grandchild. */
+FIXTURE(kept_children)
+{
+	int status;
+
+	SLEEPER(SYS(prctl(PR_SET_CHILD_SUBREAPER, 1));
+		if (!SYS(fork())) {
+			while (access("/gate/open", F_OK))
+				usleep(20000);
+			if (!SYS(fork()))
+				while (access("end", F_OK))
+					usleep(20000);
+			_exit(7);
+		}
+		doze(), CHECK(wait(&status) > 0 && WEXITSTATUS(status) == 7 && wait(&status) > 0 && WEXITSTATUS(status) == 7));
+	ahead(), usleep(300000), freeze();
+	close(SYS(creat("end", 0600))), wake();
+}
+
 static void *waits_for_events(void *unused)
 {
 	epoll_wait(epoll_create1(0), &(struct epoll_event){}, 1, 3600000);
@@ -258,6 +315,31 @@ CHANGED(score, (void)0, write_to("oom_score_adj", "888"), atoi(of(getpid(), "oom
 CHANGED(group, (void)0, SYS(setpgid(sleeper, 0)), getpgid(0) == getpid())
 CHANGED(signal, (sigaddset(&signals, SIGUSR2), sigprocmask(SIG_BLOCK, &signals, NULL)), kill(sleeper, SIGUSR2), sigtimedwait(&signals, NULL, &(struct timespec){}) == SIGUSR2)
 CHANGED(owner, (void)0, SYS(fcntl(bell[0], F_SETOWN, sleeper)), fcntl(bell[0], F_GETOWN) == getpid())
+
+CHANGED(filter, (void)0, write_to("coredump_filter", "0x1f"), !strcmp(of(getpid(), "coredump_filter"), "0000001f\n"))
+
+FIXTURE(changed_flags)
+{
+	int null = SYS(open("/dev/null", O_RDWR));
+
+	SLEEPER(doze(), CHECK(fcntl(null, F_GETFL) & O_NONBLOCK));
+	ahead();
+	SYS(fcntl(null, F_SETFL, O_NONBLOCK)), close(null);
+	freeze(), wake();
+}
+
+/* A debugger writes to a page that the sleeper had from its program. */
+FIXTURE(changed_constant)
+{
+	static const char constants[3 << 12] = { 1 };
+	char path[64];
+
+	SLEEPER(doze(), CHECK(*(const volatile char *)(constants + 4096) == 'x'));
+	ahead();
+	snprintf(path, sizeof path, "/proc/%d/mem", sleeper);
+	SYS(pwrite(SYS(open(path, O_WRONLY)), "x", 1, (off_t)(constants + 4096)));
+	freeze(), wake();
+}
 
 static char untouched[1 << 20];
 

@@ -53,7 +53,7 @@ func (c *Copier) appendSleeper(work []piece, z *asleep.Process, p memtrack.Proce
 			}
 		}
 	}
-	work = appendPieces(work, piece{id: id, s: s, must: true}, stale(true))
+	work = appendPieces(work, piece{id: id, s: s, must: true, written: s.vdso == z}, stale(true)) // after a round that has found it asleep
 	work = appendPieces(work, piece{id: id, s: s, must: true, compare: true}, stale(false))
 	return appendVDSO(work, piece{id: id, s: s, must: true, compare: true}, z)
 }

@@ -26,6 +26,7 @@ type piece struct {
 	pages   uint64
 	compare bool // nobody watches them: only what differs from what was sent goes
 	must    bool // the dump does not have them
+	written bool // since the process has last forked, so it shares none
 }
 
 // appendPieces adds pieces like one, with these runs.
@@ -77,7 +78,7 @@ func (w *worker) piece(ctx context.Context, p piece) error {
 	var got []bool
 	if p.file != nil {
 		got = readFile(p.file, p.runs, w.buf)
-	} else {
+	} else if got = readWritten(p, w.buf); got == nil {
 		got = readPages(p.s.pid, p.runs, w.buf)
 	}
 	i := 0
@@ -160,6 +161,20 @@ func (w *worker) add(ctx context.Context, id memory.Space, page uint64, content 
 	w.sent.Pages++
 	w.sent.Bytes += memory.PageSize
 	return nil
+}
+
+// readWritten is faster than [readPages] for one run. It returns nil unless it has got all of it.
+func readWritten(p piece, buf []byte) []bool {
+	if !p.written || len(p.runs) > 1 {
+		return nil
+	}
+	size := int(p.pages * memory.PageSize)
+	local := []unix.Iovec{{Base: &buf[0]}}
+	local[0].SetLen(size)
+	if n, _ := unix.ProcessVMReadv(p.s.pid, local, []unix.RemoteIovec{{Base: uintptr(p.runs[0][0] * memory.PageSize), Len: size}}, 0); n != size {
+		return nil
+	}
+	return slices.Repeat([]bool{true}, int(p.pages))
 }
 
 // readPages reads runs of a process's pages, which buf has room for, and tells which it got.

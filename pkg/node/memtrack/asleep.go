@@ -3,6 +3,8 @@ package memtrack
 import (
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
@@ -13,8 +15,9 @@ import (
 // settled is a process since it was found asleep.
 type settled struct {
 	*asleep.Process
-	maps []mapping
-	own  []Run // that its images name
+	maps    []mapping
+	own     []Run    // that its images name
+	scanner *scanner // nil: there is no descriptor to spare
 }
 
 // sleeper is [Tracker.process] for one that is asleep. It returns false for another. Under the freeze it drops one that has other pages than its images name.
@@ -31,23 +34,34 @@ func (t *Tracker) sleeper(pid int, running bool) (p Process, ok bool) {
 	if w == nil || t.lists {
 		return p, false
 	}
-	s, err := newScanner(pid, t.vec)
-	if err != nil {
+	if w.settled != nil && w.settled.Process != z {
+		w.unsettle(pid)
+	}
+	var s *scanner
+	var err error
+	if w.settled != nil && w.settled.scanner != nil {
+		s = w.settled.scanner
+	} else if s, err = newScanner(pid, t.vec); err != nil {
 		return p, false
 	}
-	defer s.pagemap.Close()
-	if (w.settled == nil || w.settled.Process != z) && !w.settle(s, z) {
+	defer func() {
+		if w.settled != nil && (w.settled.scanner == s || spare(s)) {
+			w.settled.scanner = s
+		} else {
+			s.pagemap.Close()
+		}
+	}()
+	if w.settled == nil && !w.settle(s, z) {
 		return p, false
 	}
 	p.Pid = pid
 	if !running {
-		before := w.settled
-		if err = last(s, w, before.maps, &p); err == nil && p.marked {
-			w.unsettle(pid)
+		if err = last(s, w, w.settled.maps, &p); err == nil && p.marked {
+			w.unregister(pid)
 			p = Process{Pid: pid}
-			err = last(s, w, before.maps, &p)
+			err = last(s, w, w.settled.maps, &p)
 		}
-		return p, err == nil && slices.Equal(p.Own, before.own)
+		return p, err == nil && slices.Equal(p.Own, w.settled.own)
 	}
 	for _, m := range w.settled.maps {
 		if written(s, w, m, &p) != nil { // it has ended. If not, what was protected is lost
@@ -60,7 +74,6 @@ func (t *Tracker) sleeper(pid int, running bool) (p Process, ok bool) {
 
 // settle lists the mappings, and registers those of files that have pages of the process's own.
 func (w *watched) settle(s *scanner, z *asleep.Process) bool {
-	w.unsettle(z.Host)
 	maps, err := proc.Maps(z.Host)
 	if start, gone := startOf(z.Host); err != nil || gone != nil || start != w.start {
 		return false
@@ -82,12 +95,28 @@ func (w *watched) settle(s *scanner, z *asleep.Process) bool {
 	return z.Still()
 }
 
-// unsettle takes the mappings of files from the userfaultfd again, which removes their marks.
+// spare tells whether the agent has descriptors enough to keep a scanner's.
+func spare(s *scanner) bool {
+	var limit unix.Rlimit
+	return unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) == nil && uint64(s.pagemap.Fd()) < limit.Cur/2
+}
+
 func (w *watched) unsettle(pid int) {
-	if w.settled == nil {
-		return
+	if w.settled != nil {
+		w.unregister(pid)
+		w.forget()
+	}
+}
+
+func (w *watched) forget() {
+	if w.settled != nil && w.settled.scanner != nil {
+		w.settled.scanner.pagemap.Close()
 	}
 	w.settled = nil
+}
+
+// unregister takes the mappings of files from the userfaultfd again, which removes their marks.
+func (w *watched) unregister(pid int) {
 	maps, _ := proc.Maps(pid) // none if it has ended
 	for m := range maps {
 		if w.fd >= 0 && dumped(m) && m.Inode != "0" {

@@ -81,7 +81,8 @@ func (t *Tracker) TellsOwn() bool { return !t.lists && guardsAreTold() }
 
 // Close lets go of all processes. That takes some 50 ms for each GiB that was watched, in which they can't map memory.
 func (t *Tracker) Close() {
-	for _, w := range t.watched {
+	for pid, w := range t.watched {
+		w.unsettle(pid)
 		w.drop()
 	}
 	clear(t.watched)
@@ -92,6 +93,7 @@ func (t *Tracker) Close() {
 }
 
 func (w *watched) drop() {
+	w.forget()
 	if w.fd >= 0 {
 		unix.Close(w.fd)
 		w.fd = -1

@@ -74,6 +74,7 @@ type sleeper struct {
 	sched    schedule
 	whole    bool      // any result of the call is right
 	since    time.Time // it has been in the call since then at least; zero: unknown
+	cpu      *int      // on which it has last run; nil: unknown
 	deadline deadline
 	lingers  bool
 	known    *known // nil: it may run
@@ -109,7 +110,7 @@ func (s *sleeper) noteSleep(tid int) {
 	s.sched = parseSchedule(read(tid, "sched"))
 	stat, err := proc.ReadStat(tid)
 	if again, _ := parsePosition(read(tid, "syscall")); err == nil && again == s.position && parseSchedule(read(tid, "sched")) == s.sched { // else it woke meanwhile
-		s.since = cpuClocks.notBefore(stat.CPU, s.sched.ran)
+		s.cpu, s.since = &stat.CPU, cpuClocks.notBefore(stat.CPU, s.sched.ran)
 	}
 }
 

@@ -45,7 +45,7 @@ func observeAsleep(p *asleep.Process) (Sleepers, error) {
 		ids := proc.IDs(read(tid, "status"))
 		k := &known{process: p}
 		k.timeout, k.repeats = timeoutOf(s.original, s.args)
-		if !ok || len(ids) == 0 || !s.whole || k.timeout.form != asIs && s.sched == (schedule{}) {
+		if !ok || len(ids) == 0 || !s.whole || k.timeout.form != asIs && s.cpu == nil {
 			return all, errUnsettled
 		}
 		k.id, k.repeats = ids[len(ids)-1], k.repeats || failsToRestart(tid, s.original)
@@ -70,7 +70,12 @@ func (s sleeper) slept(tid int) *call {
 	}
 	c := &call{position: s.position, reported: s.nr, id: s.known.id, repeats: true, known: s.known}
 	c.nr = s.original
-	c.shorten(tid, s.known.timeout, s.sleptFor(), false)
+	var slept time.Duration
+	if s.known.timeout.form != remainder {
+		slept = s.sleptFor()
+	}
+	c.shorten(tid, s.known.timeout, slept, false)
+	c.anew = c.anew || s.known.timeout.form != asIs && s.sched == schedule{}
 	return c
 }
 
@@ -96,6 +101,9 @@ func (calls Calls) Spare(p *asleep.Process, tid int, result int64, continues fun
 
 // sleptFor is 0 if that is unknown.
 func (s sleeper) sleptFor() time.Duration {
+	if s.since.IsZero() && s.cpu != nil { // it had only just run when it was observed
+		s.since = cpuClocks.notBefore(*s.cpu, s.sched.ran)
+	}
 	if s.since.IsZero() {
 		return 0
 	}

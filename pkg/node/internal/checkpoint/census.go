@@ -97,6 +97,13 @@ func (e *Engine) watchGrowth(b *sandbox.Box) *growth {
 	return g
 }
 
+// spare puts the first count off by as long as that of some sleepers would take: they do not grow.
+func (g *growth) spare(sleepers int) {
+	g.counting.Lock()
+	defer g.counting.Unlock()
+	g.next = time.Now().Add(time.Duration(sleepers) * time.Millisecond)
+}
+
 func (g *growth) stop() {
 	if g != nil {
 		g.end(nil)

@@ -199,6 +199,7 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 	}
 	s.growth.stop()
 	s.growth = s.watchGrowth(s.dump.box)
+	s.growth.spare(s.sleepers.Len())
 	ctx, end := s.growth.guard(ctx)
 	defer end()
 	s.sound = true

@@ -145,7 +145,10 @@ func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.
 
 // Carries names the kinds of state that this engine restores, and the highest resource limits that it can give.
 func (e *Engine) Carries() []string {
-	kinds := append(carry.Names(e.units(nil)), extendedDevices, ahead.Word)
+	kinds := append(carry.Names(e.units(nil)), extendedDevices)
+	if !slices.Contains(turnedOff(), ahead.Word) {
+		kinds = append(kinds, ahead.Word)
+	}
 	kinds = append(kinds, kernelvars.Carries()...)
 	kinds = append(kinds, rlimit.Here().Words()...)
 	kinds = append(kinds, sockets.KernelLacks()...)
