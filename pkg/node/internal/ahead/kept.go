@@ -23,11 +23,11 @@ import (
 // Word is among what an agent carries if it takes the sleepers' images before the freeze, and a dump without them.
 const Word = "kept-sleepers"
 
-// keptImage is in a dump that has left sleepers out. It is a series of varints:
+// KeptImage is in a dump that has left sleepers out. It is a series of varints:
 //
 //	processes, each: pid, threads, each: id, 0 or 5 arguments
 //	copies, each: id, id of the original
-const keptImage = "vz-kept.bin"
+const KeptImage = "vz-kept.bin"
 
 // List has the sleepers that a dump has left out, by pid in the container.
 type List map[int][]Thread
@@ -39,7 +39,7 @@ type Thread struct {
 	Args *[5]uint64
 }
 
-// kept is the content of keptImage.
+// kept is the content of KeptImage.
 type kept struct {
 	list List
 	// copies are the stateless open files that files.img lacks, each with one that it has and that differs in nothing but its id.
@@ -93,13 +93,13 @@ func decodeKept(b []byte) (k kept, _ error) {
 		k.copies = append(k.copies, [2]uint32{uint32(next()), uint32(next())})
 	}
 	if !ok || len(b) > 0 {
-		return kept{}, errors.New(keptImage + " is damaged")
+		return kept{}, errors.New(KeptImage + " is damaged")
 	}
 	return k, nil
 }
 
 func readKept(images string) (k kept, err error) {
-	err = quick.Read(filepath.Join(images, keptImage), func(b []byte) (err error) { k, err = decodeKept(b); return err })
+	err = quick.Read(filepath.Join(images, KeptImage), func(b []byte) (err error) { k, err = decodeKept(b); return err })
 	if errors.Is(err, fs.ErrNotExist) {
 		return kept{list: List{}}, nil
 	}
@@ -139,7 +139,7 @@ func Expand(images, sleepers, out string) error {
 		return err
 	}
 	link := func(from, name string) error { return os.Link(filepath.Join(from, name), filepath.Join(out, name)) }
-	names = slices.DeleteFunc(names, func(name string) bool { return name == keptImage })
+	names = slices.DeleteFunc(names, func(name string) bool { return name == KeptImage })
 	if err := cmp.Or(quick.Map(names, func(name string) error { return link(images, name) })...); err != nil {
 		return err
 	}

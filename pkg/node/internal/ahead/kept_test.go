@@ -52,7 +52,7 @@ func TestExpand(t *testing.T) {
 	files := append(binary.LittleEndian.AppendUint32([]byte("head"), uint32(len(null))), null...)
 	k := kept{List{7: {{ID: 7}, {ID: 9}}}, [][2]uint32{{firstFileID + 1, firstFileID}}}
 	check(t, os.WriteFile(filepath.Join(images, "files.img"), files, 0o600))
-	check(t, os.WriteFile(filepath.Join(images, keptImage), k.encode(), 0o600))
+	check(t, os.WriteFile(filepath.Join(images, KeptImage), k.encode(), 0o600))
 	own := []string{"core-7.img", "core-9.img", "fs-7.img", "ids-7.img", "mm-7.img", "pagemap-7.img"}
 	for _, name := range append(own, "core-8.img") {
 		check(t, os.WriteFile(filepath.Join(sleepers, name), nil, 0o600))

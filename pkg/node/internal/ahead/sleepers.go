@@ -328,7 +328,7 @@ func (s *Sleepers) Name(images string) (int, error) {
 	if len(s.kept.list) == 0 {
 		return 0, nil
 	}
-	return len(s.kept.list), quick.WriteFile(filepath.Join(images, keptImage), s.kept.encode(), 0o600)
+	return len(s.kept.list), quick.WriteFile(filepath.Join(images, KeptImage), s.kept.encode(), 0o600)
 }
 
 // Thaw precedes that of calls. Each wire is set anew when its thread is sure to go on with its call.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
@@ -39,19 +40,22 @@ type standing struct {
 
 // notCRIUs tells whether a file among the images is compared in this package or by the units, if at all.
 func notCRIUs(name string) bool {
-	return name == carry.Image || name == devicesImage || name == tmpfsImage || strings.HasPrefix(name, tmpfsArchive)
+	return name == carry.Image || name == ahead.KeptImage || name == devicesImage || name == tmpfsImage || strings.HasPrefix(name, tmpfsArchive)
 }
 
 // MakeTwins is Restore for an early dump, whose directory it takes over. It returns how many processes stand by.
 // They have all their memory, so the store is not read any more. After an error, call End.
 func (t *Restorer) MakeTwins(ctx context.Context, dir string, store *pagestore.Store, taken time.Time) (int, error) {
 	early := filepath.Join(t.workDir(t.id, roleTarget), "early")
+	dir, err := t.withSleepers(dir)
+	if err != nil {
+		return 0, err
+	}
 	if err := errors.Join(os.RemoveAll(early), os.Rename(dir, early)); err != nil {
 		return 0, err
 	}
 	defer os.RemoveAll(early)
 	s := &standing{}
-	var err error
 	if s.files, err = readMemoryFiles(early, nil); err != nil {
 		return 0, err
 	}
@@ -98,7 +102,17 @@ func (t *Restorer) CompareTwins(dir string) error {
 	var update *twins.Update
 	var g errgroup.Group
 	g.Go(func() (err error) {
-		update, err = s.Compare(dir, nil)
+		list, err := ahead.Kept(dir)
+		if err != nil {
+			return err
+		}
+		kept := make(map[int][]twins.Sleeper, len(list))
+		for pid, threads := range list {
+			for _, t := range threads {
+				kept[pid] = append(kept[pid], twins.Sleeper(t))
+			}
+		}
+		update, err = s.Compare(dir, kept)
 		return err
 	})
 	g.Go(func() error {
