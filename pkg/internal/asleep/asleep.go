@@ -3,6 +3,8 @@
 package asleep
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -18,6 +20,7 @@ type Process struct {
 	ID      int   // and in its container
 	Threads []int // on this host, the first one first
 	Files   []File
+	Shares  bool // it has a shared mapping
 	// Own and VDSO are the pages that its images name.
 	Own, VDSO *memory.Pages
 	// Sleeps tells whether it still has not run, and nobody has changed it. See kernel.Portrait for what that covers.
@@ -37,6 +40,11 @@ type File struct {
 	Place [2]uint64
 	// Stateless: it leads to a device such as /dev/null.
 	Stateless bool
+}
+
+// HasFiles tells whether a descriptor leads to a file with a name and a state.
+func (p *Process) HasFiles() bool {
+	return slices.ContainsFunc(p.Files, func(f File) bool { return !f.Stateless && strings.HasPrefix(f.Link, "/") })
 }
 
 var all sync.Map // by Host

@@ -2,6 +2,7 @@ package memcopy
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
@@ -65,4 +66,12 @@ func appendVDSO(work []piece, like piece, z *asleep.Process) []piece {
 	}
 	like.s.sentVDSO = z
 	return appendPieces(work, like, z.VDSO.Runs())
+}
+
+// sharing leaves out the sleepers that have neither a shared mapping nor an open file with content.
+func sharing(pids []int) []int {
+	return slices.DeleteFunc(slices.Clone(pids), func(pid int) bool {
+		z := asleep.Of(pid)
+		return z != nil && !z.Shares && !z.HasFiles()
+	})
 }

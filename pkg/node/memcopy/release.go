@@ -101,7 +101,7 @@ func (c *Copier) unused(ctx context.Context, homes map[uint32]memory.Segment, wi
 	}
 	pids, _ := c.pids() // none if it has ended
 	inodes := map[uint64]bool{}
-	for _, pid := range pids {
+	for _, pid := range sharing(pids) {
 		if ctx.Err() != nil {
 			break
 		}

@@ -123,7 +123,7 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 	init := initOf(pids)
 	own := ipcNamespace(init)
 	table, err := listSystemV(init)
-	for _, pid := range pids {
+	for _, pid := range sharing(pids) {
 		maps, _ := proc.Maps(pid) // none if it has ended
 		var count uint64
 		for m := range maps {

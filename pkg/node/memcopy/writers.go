@@ -73,7 +73,7 @@ func openForWriting(pids []int) map[identity]bool {
 			all[identityOf(st)] = true
 		}
 	}
-	for _, pid := range pids {
+	for _, pid := range sharing(pids) {
 		for l := range procfd.All(pid) {
 			note(l)
 		}

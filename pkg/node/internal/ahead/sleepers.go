@@ -82,8 +82,12 @@ func (s *Sleepers) add(p *sleeper) error {
 		return err
 	}
 	named := m.Pages()
-	maps, _ := proc.Maps(z.Host)
+	maps, gone := proc.Maps(z.Host)
+	if gone != nil {
+		return nil
+	}
 	for m := range maps {
+		z.Shares = z.Shares || m.Shared()
 		for page := m.Start / memory.PageSize; m.Path == "[vdso]" && page < m.End/memory.PageSize; page++ {
 			if named.Has(page) {
 				z.VDSO.Add(page, 1)
@@ -213,6 +217,7 @@ func (s *Sleepers) Offer(opts *rpc.CriuOpts) error {
 	if s == nil {
 		return nil
 	}
+	s.frozen.Store(false)                                // this CRIU has not been told
 	for _, name := range []string{stillFile, keptFile} { // of an earlier dump
 		if err := os.Remove(filepath.Join(s.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -42,18 +42,7 @@ func (p *Process) Namespace(kind string) (string, error) {
 }
 
 // MayShareFiles is false for a sleeper without shared mappings.
-func (p *Process) MayShareFiles() bool {
-	type key struct{}
-	return !p.Asleep() || Remember(p, key{}, func() bool {
-		maps, err := proc.Maps(p.Host)
-		for m := range maps {
-			if m.Shared() {
-				return true
-			}
-		}
-		return err != nil
-	})
-}
+func (p *Process) MayShareFiles() bool { return p.asleep == nil || p.asleep.Shares }
 
 func (p *Process) readStatus() (err error) {
 	type key struct{}
@@ -61,11 +50,16 @@ func (p *Process) readStatus() (err error) {
 	return err
 }
 
-// sleepers returns those among the processes of a frozen container, and the pids of the others. It reads the name of each file once.
-func sleepers(pids []int) (all []*Process, others []int) {
+// sleepers returns those among some processes, and the pids of the others. It reads the name of each file once. While the container runs it leaves
+// out those that might wake up and close a file with locks.
+func (g *Guest) sleepers(pids []int) (all []*Process, others []int) {
 	links := map[[2]uint64]string{}
 	for _, pid := range pids {
-		if p := sleeper(asleep.Of(pid), links); p != nil {
+		z := asleep.Of(pid)
+		if z != nil && g.Running() && z.HasFiles() {
+			z = nil
+		}
+		if p := sleeper(z, links); p != nil {
 			all = append(all, p)
 		} else {
 			others = append(others, pid)

@@ -67,9 +67,7 @@ func (g *Guest) Processes() ([]*Process, error) {
 			err error
 		}
 		var all []*Process
-		if !g.Running() {
-			all, pids = sleepers(pids)
-		}
+		all, pids = g.sleepers(pids)
 		for _, r := range quick.Map(pids, func(pid int) result { p, err := g.readProcess(pid, depth); return result{p, err} }) {
 			if r.err == nil {
 				g.onRefresh = append(g.onRefresh, func() { unix.Close(r.pidfd); r.pidfd = -1 })
@@ -179,7 +177,7 @@ func (g *Guest) With(r Ref, use func(fd int) error) error {
 	return f.With(use)
 }
 
-// EachFile visits the descriptors whose link has a prefix. It skips those that are closed meanwhile, and under the freeze the stateless ones of sleepers.
+// EachFile visits the descriptors whose link has a prefix. It skips those that are closed meanwhile, and the stateless ones of sleepers.
 func (g *Guest) EachFile(prefix string, visit func(File) error) error {
 	all, err := g.Processes()
 	for _, p := range all {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/procfd"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -162,6 +163,13 @@ func (t *tally) namespaces(dir string) error {
 }
 
 func (t *tally) descriptors(pid int) error {
+	if p := asleep.Of(pid); p != nil {
+		paths := 0
+		for _, f := range p.Files {
+			paths += len(f.Link)
+		}
+		return cmp.Or(t.g.Err(), t.Add(census.Descriptors, len(p.Files)), t.Add(census.Paths, paths))
+	}
 	for l := range procfd.All(pid) {
 		n, _ := l.Target(t.buf[:]) // it was closed
 		if err := cmp.Or(t.g.Err(), t.Add(census.Descriptors, 1), t.Add(census.Paths, max(n, 0))); err != nil {

@@ -85,11 +85,6 @@ func onSharedStorage(g *carry.Guest, m mapping) bool {
 		slices.ContainsFunc(s.Binds, func(b cluster.Bind) bool { return b.Shared && on(b.MountPoint) })
 }
 
-// Arm implements [carry.Armer].
-func (*MappedLocks) Arm(g *carry.Guest) error {
-	return g.EachSleeper(func(p *carry.Process) { p.MayShareFiles() })
-}
-
 // Save looks only at shared mappings, which are few. Without BPF it does not look for new locks, because /proc/locks is slow.
 func (u *MappedLocks) Save(g *carry.Guest) error {
 	processes, err := g.Processes()
