@@ -279,7 +279,7 @@ func (r *receiving) frame(f *vzpb.TransferFrame) error {
 	case *vzpb.TransferFrame_File:
 		return r.receiverOf(p.File.GetSet()).open(p.File)
 	case *vzpb.TransferFrame_Data:
-		if r.sleepers.f != nil {
+		if r.sleepers.amidFile() {
 			return r.sleepers.data(p.Data)
 		}
 		if r.files.f == nil {
@@ -357,7 +357,7 @@ func (r *receiving) memoryEnd(e *vzpb.MemoryRoundEnd) {
 func (r *receiving) manifest(frame *vzpb.TransferManifest) error {
 	t, body, arrived := r.t, frame.Body, time.Now()
 	end := t.watch.begin(StageVerify)
-	if r.round != nil || r.files.f != nil || r.sleepers.f != nil {
+	if r.round != nil || r.files.f != nil || r.sleepers.amidFile() {
 		return errors.New("the manifest came before the end of what it names")
 	}
 	m, err := DecodeManifest(body)

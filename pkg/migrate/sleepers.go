@@ -78,8 +78,10 @@ func (t *Target) expectSleepers() (r sleepersReceiver, err error) {
 	return r, err
 }
 
+func (r *sleepersReceiver) amidFile() bool { return r.fileReceiver != nil && r.f != nil }
+
 func (r *sleepersReceiver) line() []File {
-	if r.summed != len(r.files) {
+	if r.fileReceiver != nil && r.summed != len(r.files) {
 		r.sum, r.summed = sumOfSleepers(r.files), len(r.files)
 	}
 	return r.sum
