@@ -154,7 +154,13 @@ func (s *Source) count(sent rootcopy.Sent) {
 // switchOver freezes, dumps, ships, and votes. Dumps for twins may come first.
 func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 	for {
-		if err := s.arm(ctx, a); err != nil {
+		err := s.arm(ctx, a)
+		if errors.Is(err, rootcopy.ErrBroken) && s.twins.stand > 0 && ctx.Err() == nil { // they may have been in a file's way
+			s.twins.stand, s.twins.why = 0, err.Error()
+			s.out.Disconnect()
+			continue
+		}
+		if err != nil {
 			return err
 		}
 		if err := s.freezeAndVote(ctx, a); !errors.Is(err, errResumed) {

@@ -2,10 +2,8 @@ package carry
 
 import (
 	"fmt"
-	"os" //DEBUG
 	"reflect"
 	"slices"
-	"strings" //DEBUG
 )
 
 // Twins are restored from an early dump, and brought up to date with the last one. A unit either has the same state in both, or is *late*:
@@ -64,8 +62,6 @@ func (t *Target) Compare(images string, fresh []Unit) error {
 	}
 	for i, u := range last.units {
 		if _, restores := u.(Restorer); restores && !t.twins.late(u) && !reflect.DeepEqual(u, t.twins.early[i]) {
-			os.WriteFile("/work/logs/unit.a", []byte(strings.ReplaceAll(fmt.Sprintf("%+v", t.twins.early[i]), "{", "\n{")), 0o644) //DEBUG
-			os.WriteFile("/work/logs/unit.b", []byte(strings.ReplaceAll(fmt.Sprintf("%+v", u), "{", "\n{")), 0o644)                //DEBUG
 			return fmt.Errorf("the state of the kind %q has changed", u.Name())
 		}
 	}

@@ -175,7 +175,9 @@ func (u *Update) askWitnesses() error {
 		if !counts {
 			continue
 		}
-		if now, err := w.look(); err != nil || now != w.saw {
+		if now, err := w.look(); err != nil {
+			return fmt.Errorf("the twin that has %s is gone: %w", w.what, err)
+		} else if now != w.saw {
 			return fmt.Errorf("%s was replaced under its twin", w.what)
 		}
 	}
