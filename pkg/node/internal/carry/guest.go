@@ -46,8 +46,9 @@ type Guest struct {
 	unsupported []string        // units that the target lacks
 	target      []string        // all that it carries
 	required    cluster.Blockers
-	cleared     map[member]bool // the outline at the last look of a check; nil: that look found a blocker
-	late        bool            // see Checked
+	cleared     map[member]bool  // the outline at the last look of a check; nil: that look found a blocker
+	late        bool             // see Checked
+	twins       map[int]*Process // by their pids on this host: see RememberTwins
 	snapshot    map[any]any
 	kept        map[any]any
 	onRefresh   []func()

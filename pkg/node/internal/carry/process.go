@@ -29,6 +29,7 @@ type Process struct {
 	pidfd     int
 	listed    time.Time       // its files
 	asleep    *asleep.Process // nil: it may have run since any earlier look
+	twin      bool            // it is remembered: see Guest.RememberTwins
 }
 
 // MaxPath is the longest path that is restored, in bytes. CRIU adds to it, within PATH_MAX.
@@ -41,7 +42,7 @@ type File struct {
 	Link    string // target of /proc/PID/fd/FD
 	// lockable: the process runs, and may be about to release a lock by closing the file.
 	lockable bool
-	idle     bool // a sleeper's, and stateless
+	idle     bool // a sleeper's or a twin's, and stateless
 }
 
 // Ref names a descriptor on both hosts.
@@ -67,7 +68,11 @@ func (g *Guest) Processes() ([]*Process, error) {
 			err error
 		}
 		var all []*Process
-		all, pids = g.sleepers(pids)
+		if g.twins != nil {
+			all, pids = g.unchangedTwins(pids)
+		} else {
+			all, pids = g.sleepers(pids)
+		}
 		for _, r := range quick.Map(pids, func(pid int) result { p, err := g.readProcess(pid, depth); return result{p, err} }) {
 			if r.err == nil {
 				g.onRefresh = append(g.onRefresh, func() { unix.Close(r.pidfd); r.pidfd = -1 })
@@ -202,7 +207,7 @@ func (p *Process) Proc(name string) string { return "/proc/" + strconv.Itoa(p.Ho
 // Dup duplicates a descriptor of the process into the agent.
 func (p *Process) Dup(fd int) (int, error) {
 	pidfd := p.pidfd
-	if pidfd < 0 && p.asleep != nil {
+	if pidfd < 0 && (p.asleep != nil || p.twin) {
 		var err error
 		if pidfd, err = unix.PidfdOpen(p.Host, 0); err != nil {
 			return -1, os.NewSyscallError("pidfd_open", err)

@@ -71,6 +71,9 @@ func (t *Target) Restore(init int, stage Stage) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.guest.Init = init
+	if stage > Held {
+		t.guest.twins = nil
+	}
 	if stage != Held {
 		t.guest.Refresh()
 	}

@@ -15,6 +15,38 @@ type Tracee interface {
 	Detach() error
 }
 
+// RememberTwins reads the processes for all later snapshots. Call [Guest.Changed] for each that gets other descriptors.
+func (g *Guest) RememberTwins() error {
+	g.twins = nil
+	g.Refresh()
+	all, err := g.Processes()
+	g.twins = make(map[int]*Process, len(all))
+	for _, read := range all {
+		p := *read
+		p.pidfd, p.twin, p.Files = -1, true, slices.Clone(p.Files)
+		for i := range p.Files {
+			p.Files[i].Process, p.Files[i].idle = &p, p.Files[i].Link == "/dev/null"
+		}
+		g.twins[p.Host] = &p
+	}
+	g.Refresh()
+	return err
+}
+
+// Changed has the next snapshot read a twin anew.
+func (g *Guest) Changed(host int) { delete(g.twins, host) }
+
+func (g *Guest) unchangedTwins(pids []int) (all []*Process, others []int) {
+	for _, pid := range pids {
+		if p := g.twins[pid]; p != nil {
+			all = append(all, p)
+		} else {
+			others = append(others, pid)
+		}
+	}
+	return all, others
+}
+
 // twinUnits is what a [Target] keeps for twins.
 type twinUnits struct {
 	late  func(Unit) bool
@@ -76,7 +108,6 @@ func (t *Target) CatchUp(stage Stage) error {
 	last, late := t.twins.last, t.twins.late
 	if stage == Restored {
 		t.guest.Refresh()
-		defer t.guest.Refresh()
 		for i, u := range last.units {
 			if late(u) {
 				t.units[i] = u

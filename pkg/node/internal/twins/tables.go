@@ -147,6 +147,7 @@ func (u *Update) changeTables() error {
 	}
 	return inject.Run(u.guest, func(s *inject.Session) error {
 		for pid, t := range u.tables {
+			u.guest.Changed(u.twins[pid].hosts[0])
 			task, err := s.Task(pid)
 			if err == nil {
 				err = t.apply(task, lend)

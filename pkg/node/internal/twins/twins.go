@@ -90,7 +90,9 @@ func (s *Set) Stand(ctx context.Context, g *carry.Guest) (err error) {
 		return errors.Join(ctx.Err(), err)
 	}
 	s.guest = g
-	g.Refresh()
+	if err := g.RememberTwins(); err != nil {
+		return err
+	}
 	byHost := map[int]*twin{}
 	for pid, p := range s.early.processes {
 		if p.state() == zombie {
