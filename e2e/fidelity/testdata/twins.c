@@ -161,6 +161,7 @@ FIXTURE(fits_connections)
 	struct epoll_event fired;
 
 	put(old_client, "old");
+	watch(set, EPOLL_CTL_ADD, old_server, 2);
 	early();
 	CHECK(got(old_server, "old"));
 	put(old_server, "answer");

@@ -103,17 +103,21 @@ func (d *dump) calm(taken time.Duration) error {
 			return err
 		}
 	}
+	holders := map[uint32]*process{}
 	for _, p := range d.processes {
 		if err := d.calmProcess(p); err != nil {
 			return err
+		}
+		for _, f := range p.fds {
+			holders[f.GetId()] = p
 		}
 	}
 	return edit(d, "files.img", &fdinfo.FileEntry{}, func(f *fdinfo.FileEntry) bool {
 		if f.Tfd != nil {
 			disarm(f.Tfd)
 		}
-		if f.Epfd != nil {
-			f.Epfd.Tfd = slices.DeleteFunc(f.Epfd.Tfd, func(e *eventpoll.EventpollTfdEntry) bool { return isConnection(d.files[e.GetId()]) })
+		if p := holders[f.GetId()]; f.Epfd != nil && p != nil {
+			f.Epfd.Tfd = slices.DeleteFunc(f.Epfd.Tfd, func(e *eventpoll.EventpollTfdEntry) bool { return isConnection(d.files[p.watched(e)]) })
 		}
 		return !isConnection(f)
 	})

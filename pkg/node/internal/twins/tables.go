@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -86,19 +87,30 @@ func (u *Update) planTables() error {
 	return nil
 }
 
-// compareEpoll plans the changes of an instance's entries. CRIU lists only those whose files each holder has under their numbers.
+// watched is the file of an entry of one of its epoll instances. CRIU lists only entries whose files each holder has under their numbers.
+func (p *process) watched(e *eventpoll.EventpollTfdEntry) uint32 { return p.fds[int(e.GetTfd())].GetId() }
+
+// compareEpoll plans the changes of an instance's entries.
 func (u *Update) compareEpoll(id uint32, was, now []*eventpoll.EventpollTfdEntry) error {
+	at, held := u.pairs.holder[id]
+	if !held {
+		return errors.New("no process has kept its descriptor")
+	}
+	before := u.early.processes[at.PID]
+	after := cmp.Or(u.last.processes[at.PID], before)
 	left := map[uint32]*eventpoll.EventpollTfdEntry{}
 	for _, e := range was {
-		if !isConnection(u.early.files[e.GetId()]) {
+		if !isConnection(u.early.files[before.watched(e)]) {
 			left[e.GetTfd()] = e
 		}
 	}
 	var added []*eventpoll.EventpollTfdEntry
 	for _, b := range now {
+		if len(b.ProtoReflect().GetUnknown()) > 0 {
+			return errors.New("an entry is of an unknown kind")
+		}
 		a := left[b.GetTfd()]
-		if paired, ok := u.pairs.early[b.GetId()]; ok && a != nil && paired == a.GetId() && a.GetEvents() == b.GetEvents() && a.GetData() == b.GetData() &&
-			len(b.ProtoReflect().GetUnknown()) == 0 {
+		if paired, ok := u.pairs.early[after.watched(b)]; ok && a != nil && paired == before.watched(a) && a.GetEvents() == b.GetEvents() && a.GetData() == b.GetData() {
 			delete(left, b.GetTfd())
 		} else {
 			added = append(added, b)
@@ -106,10 +118,6 @@ func (u *Update) compareEpoll(id uint32, was, now []*eventpoll.EventpollTfdEntry
 	}
 	if len(left)+len(added) == 0 {
 		return nil
-	}
-	at, held := u.pairs.holder[id]
-	if !held || slices.ContainsFunc(added, func(e *eventpoll.EventpollTfdEntry) bool { return len(e.ProtoReflect().GetUnknown()) > 0 }) {
-		return errors.New("its entries have changed")
 	}
 	t := u.table(at.PID)
 	for _, e := range left {
