@@ -19,7 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
-func check(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -48,16 +48,16 @@ func TestExpand(t *testing.T) {
 	null, err := proto.Marshal(&fdinfo.FileEntry{Type: fdinfo.FdTypes_REG.Enum(), Id: id, Reg: &regfile.RegFileEntry{
 		Id: id, Flags: zero, Pos: new(uint64), Name: new("/dev/null"), Fown: &fown.FownEntry{Uid: zero, Euid: zero, Signum: zero, PidType: zero, Pid: zero},
 	}})
-	check(t, err)
+	must(t, err)
 	files := append(binary.LittleEndian.AppendUint32([]byte("head"), uint32(len(null))), null...)
 	k := kept{List{7: {{ID: 7}, {ID: 9}}}, [][2]uint32{{firstFileID + 1, firstFileID}}}
-	check(t, os.WriteFile(filepath.Join(images, "files.img"), files, 0o600))
-	check(t, os.WriteFile(filepath.Join(images, KeptImage), k.encode(), 0o600))
+	must(t, os.WriteFile(filepath.Join(images, "files.img"), files, 0o600))
+	must(t, os.WriteFile(filepath.Join(images, KeptImage), k.encode(), 0o600))
 	own := []string{"core-7.img", "core-9.img", "fs-7.img", "ids-7.img", "mm-7.img", "pagemap-7.img"}
 	for _, name := range append(own, "core-8.img") {
-		check(t, os.WriteFile(filepath.Join(sleepers, name), nil, 0o600))
+		must(t, os.WriteFile(filepath.Join(sleepers, name), nil, 0o600))
 	}
-	check(t, Expand(images, sleepers, out))
+	must(t, Expand(images, sleepers, out))
 	got := map[string]bool{}
 	entries, _ := os.ReadDir(out)
 	for _, e := range entries {
@@ -67,14 +67,14 @@ func TestExpand(t *testing.T) {
 		t.Errorf("got %v, want %v", names, want)
 	}
 	img, err := criuimg.Open(filepath.Join(out, "files.img"), &fdinfo.FileEntry{})
-	check(t, err)
+	must(t, err)
 	if e := img.Entries; len(e) != 2 || e[1].GetId() != firstFileID+1 || e[1].GetReg().GetId() != firstFileID+1 || e[1].GetReg().GetName() != "/dev/null" {
 		t.Errorf("its files are %v", e)
 	}
 	if now, _ := os.ReadFile(filepath.Join(images, "files.img")); !slices.Equal(now, files) {
 		t.Error("the dump was changed")
 	}
-	check(t, os.Remove(filepath.Join(sleepers, "mm-7.img")))
+	must(t, os.Remove(filepath.Join(sleepers, "mm-7.img")))
 	if Expand(images, sleepers, t.TempDir()) == nil {
 		t.Error("a missing image is not noticed")
 	}
