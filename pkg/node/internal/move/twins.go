@@ -73,4 +73,3 @@ func (e *Engine) endRestore(a migrate.Attempt, t *checkpoint.Restorer) error {
 	e.setTarget(a, nil)
 	return e.boxes.Clean(a.Container.CTID)
 }
-

@@ -88,7 +88,9 @@ func (u *Update) planTables() error {
 }
 
 // watched is the file of an entry of one of its epoll instances. CRIU lists only entries whose files each holder has under their numbers.
-func (p *process) watched(e *eventpoll.EventpollTfdEntry) uint32 { return p.fds[int(e.GetTfd())].GetId() }
+func (p *process) watched(e *eventpoll.EventpollTfdEntry) uint32 {
+	return p.fds[int(e.GetTfd())].GetId()
+}
 
 // compareEpoll plans the changes of an instance's entries.
 func (u *Update) compareEpoll(id uint32, was, now []*eventpoll.EventpollTfdEntry) error {
