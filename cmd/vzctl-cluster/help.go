@@ -29,7 +29,7 @@ var flagGroups = []struct{ name, flags string }{
 	{"Guest", "hostname userpasswd ssh-key user-data init nesting privileged sandbox onboot bootorder"},
 	{"Storage", "layout storage volume bind bind-accept device"},
 	{"Placement", "on pool constraint prefer affinity anti-affinity spread rebalance relax no-make-room"},
-	{"Migration", "fallback postcopy allow-inode-change max-downtime bwlimit throttle parallel deadline keep-sessions audit no-retain"},
+	{"Migration", "fallback postcopy allow-inode-change max-downtime bwlimit throttle parallel deadline keep-sessions audit standby no-retain"},
 	{"Availability", "ha ha-priority replica replica-interval max-data-loss"},
 }
 

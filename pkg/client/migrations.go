@@ -20,6 +20,7 @@ type MigrateOptions struct {
 	MaxDowntime   time.Duration // beyond it the migration is aborted; default: no limit
 	CloseSessions bool          // warn and close open exec sessions, which otherwise block it
 	With          []string      // containers that the caller moves too, so that an affinity group can leave its node
+	Standby       *bool         // restore its processes ahead, as twins; default: as the source's agent is set
 
 	// Progress, if not nil, is called while [Operation.Wait] waits. Its second argument is nil between the long parts.
 	Progress func(cluster.Migration, *vzpb.Progress)
@@ -29,7 +30,7 @@ type MigrateOptions struct {
 // has moved but had to be restarted, or was healthy before and is not now.
 func (c *Client) Migrate(ctx context.Context, name string, o MigrateOptions) (*Operation[cluster.Migration], error) {
 	req := &vzpb.MigrateRequest{OpKey: Key(ctx), Name: name, To: o.To, Mode: o.Mode, Bwlimit: o.Bandwidth, MaxDowntimeNs: int64(o.MaxDowntime),
-		CloseSessions: o.CloseSessions, With: o.With}
+		CloseSessions: o.CloseSessions, With: o.With, Standby: o.Standby}
 	m, err := SubmitRecord[cluster.Migration](ctx, c, vzpb.ClusterClient.Migrate, req)
 	if err != nil {
 		return nil, err

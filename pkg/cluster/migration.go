@@ -196,6 +196,8 @@ type Migration struct {
 	// Standby: both agents know replicas, and one of them has or will keep a standby copy. What the target has of the container is not sent.
 	// From Format5 on.
 	Standby bool `json:"standby,omitempty"`
+	// Twins, if not nil, turns the stand-by restore of its processes on or off. From Format6 on.
+	Twins *bool `json:"twins,omitempty"`
 	// Retain: the source's copy becomes [Replica.Retained]. Only with Standby.
 	Retain bool `json:"retain,omitempty"`
 	// Vacate: it becomes not even the replica. Only with Standby.

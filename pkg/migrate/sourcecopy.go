@@ -103,6 +103,7 @@ func (s *Source) runningRounds(ctx context.Context, m cluster.Migration) error {
 	if err := s.memoryRounds(ctx); err != nil || !s.live() {
 		return err
 	}
+	s.planTwins(m)
 	if err := s.dumpAhead(ctx); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -23,15 +24,16 @@ const (
 
 // resumer is an optional interface of a [memory.Source], whose engine can dump the container more than once.
 type resumer interface {
-	// Twins tells whether they are wanted, and then why the container can have none.
-	Twins() (wanted bool, obstacle error)
+	// Twins tells whether they are wanted, and then why the container can have none. order is [cluster.Migration.Twins].
+	Twins(order *bool) (wanted bool, obstacle error)
 	// Resume thaws it after EndDump. Arm follows.
 	Resume(ctx context.Context) error
 }
 
 type sourceTwins struct {
 	answers chan *vzpb.TransferReply
-	asked   bool // an early dump was made, or will not be
+	planned bool
+	early   bool // the next dump is an early one
 	stand   int  // how many
 	why     string
 }
@@ -58,25 +60,36 @@ func (t *sourceTwins) lose() {
 	}
 }
 
+// planTwins comes before the sleepers are dumped ahead.
+func (s *Source) planTwins(m cluster.Migration) {
+	r, ok := s.mem.source.(resumer)
+	if !ok || s.post || s.twins.planned {
+		return
+	}
+	switch wanted, obstacle := r.Twins(m.Twins); {
+	case !wanted:
+	case obstacle != nil:
+		s.twins.why = obstacle.Error()
+	case s.attempt.Standby:
+		s.twins.why = "its files update a replica"
+	default:
+		s.twins.early = true
+	}
+	s.twins.planned = true
+}
+
 // nextDump tells what the coming freeze is for.
 func (s *Source) nextDump() vzpb.TransferDump {
 	t := &s.twins
-	if r, ok := s.mem.source.(resumer); ok && !t.asked {
-		t.asked = true
-		switch wanted, obstacle := r.Twins(); {
-		case !wanted || s.post:
-		case obstacle != nil:
-			t.why = obstacle.Error()
-		case s.attempt.Standby:
-			t.why = "its files update a replica"
-		default:
-			return vzpb.TransferDump_TRANSFER_DUMP_EARLY
-		}
-	}
-	if t.stand > 0 && (s.mem.source == nil || s.post) {
+	early := t.early
+	t.early = false
+	switch {
+	case !early && t.stand == 0:
+	case s.mem.source == nil || s.post:
 		t.stand, t.why = 0, "its memory does not go ahead"
-	}
-	if t.stand > 0 {
+	case early:
+		return vzpb.TransferDump_TRANSFER_DUMP_EARLY
+	default:
 		return vzpb.TransferDump_TRANSFER_DUMP_UPDATE
 	}
 	if s.stats.NoTwins = t.why; t.why != "" {

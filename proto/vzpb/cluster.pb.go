@@ -3059,6 +3059,7 @@ type MigrateRequest struct {
 	Assume        map[string]string `protobuf:"bytes,13,rep,name=assume,proto3" json:"assume,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of a dry run: nodes by CTID, to which the caller would have moved other containers before
 	AssumeQueued  bool              `protobuf:"varint,14,opt,name=assume_queued,json=assumeQueued,proto3" json:"assume_queued,omitempty"`                                          // those moves would not have ended, so they take room on both nodes
 	ToStart       bool              `protobuf:"varint,15,opt,name=to_start,json=toStart,proto3" json:"to_start,omitempty"`                                                         // it is stopped, and the caller will start it on the target: that must have the memory free
+	Standby       *bool             `protobuf:"varint,16,opt,name=standby,proto3,oneof" json:"standby,omitempty"`                                                                  // restore its processes ahead, as twins; unset: as the source's agent is set. Since store format 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3194,6 +3195,13 @@ func (x *MigrateRequest) GetAssumeQueued() bool {
 func (x *MigrateRequest) GetToStart() bool {
 	if x != nil {
 		return x.ToStart
+	}
+	return false
+}
+
+func (x *MigrateRequest) GetStandby() bool {
+	if x != nil && x.Standby != nil {
+		return *x.Standby
 	}
 	return false
 }
@@ -6245,7 +6253,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"W\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12)\n" +
-	"\x10identity_warning\x18\x02 \x01(\tR\x0fidentityWarning\"\x89\x04\n" +
+	"\x10identity_warning\x18\x02 \x01(\tR\x0fidentityWarning\"\xb4\x04\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -6262,11 +6270,14 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05audit\x18\f \x01(\bR\x05audit\x129\n" +
 	"\x06assume\x18\r \x03(\v2!.vz.v1.MigrateRequest.AssumeEntryR\x06assume\x12#\n" +
 	"\rassume_queued\x18\x0e \x01(\bR\fassumeQueued\x12\x19\n" +
-	"\bto_start\x18\x0f \x01(\bR\atoStart\x1a9\n" +
+	"\bto_start\x18\x0f \x01(\bR\atoStart\x12\x1d\n" +
+	"\astandby\x18\x10 \x01(\bH\x01R\astandby\x88\x01\x01\x1a9\n" +
 	"\vAssumeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
-	"\t_throttle\"p\n" +
+	"\t_throttleB\n" +
+	"\n" +
+	"\b_standby\"p\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
 	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12\x1a\n" +

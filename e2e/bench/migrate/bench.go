@@ -181,6 +181,9 @@ func outcome(m Move) string {
 	if m.Throttled > 0 {
 		line += ", throttled to " + percent(m.Throttled)
 	}
+	if m.NoTwins != "" {
+		line += ", no twins: " + m.NoTwins
+	}
 	return line
 }
 

@@ -26,6 +26,7 @@ type ours struct {
 	c         *harness.Cluster
 	on        string
 	moved     bool
+	standby   bool
 	loaded    bool     // pgbench's container exists
 	templates []string // imported so far
 }
@@ -35,6 +36,7 @@ func (*ours) address() string { return oursAddress }
 func (o *ours) host() string  { return o.on }
 
 func (o *ours) create(ctx context.Context, p part) error {
+	o.standby = p.Standby
 	o.on = hosts[0]
 	if p.systemd() {
 		return o.createGuest(ctx, p)
@@ -58,6 +60,9 @@ func roomMiB(mib int) int { return 512 + mib + mib/2 }
 func (o *ours) move(ctx context.Context, to string, limit time.Duration) (Move, error) {
 	var r cluster.Migration
 	args := []string{"migrate", oursContainer, "--to", to}
+	if o.standby {
+		args = append(args, "--standby")
+	}
 	if limit > 0 && o.moved { // the first move tells the cluster how fast it is
 		args = append(args, "--max-downtime", limit.String())
 	}

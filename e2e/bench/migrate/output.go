@@ -72,7 +72,7 @@ func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Se
 // moveOf takes the figures of the product's own record. Stages are counted from the one that froze the container.
 func moveOf(r cluster.Migration) Move {
 	m := Move{
-		Frozen: r.Stats.Frozen, Expected: r.Stats.Expected, Work: r.Stats.Work, Predicted: r.Predicted.Frozen, Throttled: r.Stats.Throttled,
+		Frozen: r.Stats.Frozen, Expected: r.Stats.Expected, Work: r.Stats.Work, Predicted: r.Predicted.Frozen, Throttled: r.Stats.Throttled, NoTwins: r.Stats.NoTwins,
 		Bytes: map[string]uint64{"rootfs": r.Stats.RootfsBytes, "rootfs-again": r.Stats.FinalBytes, "images": r.Stats.ImageBytes},
 	}
 	sides := []struct {

@@ -27,6 +27,12 @@ const (
 	downtimeGoal = 500 * time.Millisecond
 )
 
+// withTwins is a setting whose moves are ordered with --standby.
+func withTwins(s Setting) Setting {
+	s.Standby = true
+	return s
+}
+
 // oursOnly is a part without another way.
 func oursOnly(s Setting, mib, runs int) part {
 	return part{Setting: s, mib: mib, runs: map[string]int{oursName: runs}}
@@ -37,8 +43,12 @@ func quickParts(most int) []part {
 	n := min(5, most)
 	empty, crowd := oursOnly(idle, 0, min(9, most)), oursOnly(manyProcesses, 0, n)
 	empty.runs[classicName], crowd.runs[classicName] = n, n
-	return []part{crowd, empty, oursOnly(thousand, 0, n), oursOnly(waking, 0, n), oursOnly(forking, 0, n), oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
-		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n)}
+	parts := []part{crowd, empty}
+	for _, s := range []Setting{idle, manyProcesses, thousand, waking, forking, stockGuest, database} {
+		parts = append(parts, oursOnly(withTwins(s), 0, n))
+	}
+	return append(parts, oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
+		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n))
 }
 
 // quickGoals are ratios to a baseline of the same run, or to the downtime goal. Pure.
@@ -69,7 +79,7 @@ func quickGoals(results []Result) []goal {
 		{"stock systemd guest", stockGuest, 1.2},
 		{"systemd and pgbench -c 4", database, 2.5},
 	} {
-		add(row.what+", by the idle Redis", gap(0, row.setting), gap(0, baseline), row.limit)
+		add(row.what+" with twins, by the idle Redis without", gap(0, withTwins(row.setting)), gap(0, baseline), row.limit)
 	}
 	add("idle Redis, by runc + rsync", gap(0, idle), find(results, 0, idle).Classic.GapMedian, 0.10)
 	add("60 sleeping processes, by runc + rsync", gap(0, manyProcesses), find(results, 0, manyProcesses).Classic.GapMedian, 0.30)

@@ -21,6 +21,7 @@ type Setting struct {
 	SharedMiB  int    `json:"shared_mib,omitempty"`   // of a workload with shared memory; 0: goalMiB
 	Lean       bool   `json:"lean,omitempty"`         // files that nothing uses are removed, so that a move takes little time besides the gap
 	BackToBack bool   `json:"back_to_back,omitempty"` // little time passes between two moves
+	Standby    bool   `json:"standby,omitempty"`      // moves are ordered with --standby
 	LowMemory  bool   `json:"low_memory,omitempty"`   // the target has no room for two copies of the memory
 }
 
@@ -59,6 +60,7 @@ func name(mib int, s Setting) string {
 	add(s.Limit > 0, "limit %v", s.Limit)
 	add(s.Workload != "", "%s", s.Workload)
 	add(s.SharedMiB > 0, "%d MiB shared", s.SharedMiB)
+	add(s.Standby, "twins")
 	add(s.Lean, "lean root")
 	add(s.BackToBack, "back to back")
 	add(s.LowMemory, "low memory")

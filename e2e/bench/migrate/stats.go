@@ -27,7 +27,8 @@ type Move struct {
 	Frozen  time.Duration     `json:"frozen_ns"` // as the way itself measures it
 	Total   time.Duration     `json:"total_ns"`  // from the command's start to its end
 	Wire    uint64            `json:"wire_bytes"`
-	Bytes   map[string]uint64 `json:"bytes,omitempty"` // by what was sent, as the way itself counts it
+	NoTwins string            `json:"no_twins,omitempty"` // why a move with --standby had none
+	Bytes   map[string]uint64 `json:"bytes,omitempty"`    // by what was sent, as the way itself counts it
 	Stages  []Stage           `json:"stages,omitempty"`
 	Lost    int64             `json:"lost"` // increments lost, or, if negative, repeated
 	// CRIU is its own time for our dump and restore, which leave memory out: without what it has waited for the agents.

@@ -24,7 +24,7 @@ import (
 func MigrateCommand(a *app.Invocation) *cobra.Command {
 	var o app.Order
 	var which follow.Selection
-	var cancel, rehearse bool
+	var cancel, rehearse, standby bool
 	req := &vzpb.MigrateRequest{Mode: cluster.ModeAuto}
 	cmd := &cobra.Command{
 		Use:   "migrate " + follow.SelectionUse + " [--to NODE]",
@@ -64,6 +64,12 @@ A migration waits in phase pending, with the container running, until both nodes
 					return err
 				}
 			}
+			if cmd.Flags().Changed("standby") {
+				if err := a.API().RequireFormat(cmd.Context(), cluster.Format6, "--standby"); err != nil {
+					return err
+				}
+				req.Standby = &standby
+			}
 			if which.Given() || len(names) > 1 {
 				return migrateAll(cmd.Context(), a, &o, rehearse, which.Request(&o, names, &vzpb.RunBatchRequest{Migrate: req}))
 			}
@@ -93,6 +99,7 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.BoolVar(&req.CloseSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
 	req.Throttle = f.Bool("throttle", true, ThrottleHelp)
 	f.BoolVar(&req.Audit, "audit", false, AuditHelp)
+	f.BoolVar(&standby, "standby", false, "restore the processes on the target while the container runs, so that sleeping ones add little to the downtime")
 	f.BoolVar(&rehearse, "rehearse", false, "do everything up to just before the commit, then abort, and print the downtime; exit code 0 if it would have moved")
 	which.Register(cmd)
 	o.RegisterWait(f, 0)

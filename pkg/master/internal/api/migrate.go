@@ -45,6 +45,9 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 	if !cluster.Live(mode) && r.Audit {
 		return nil, rpcerr.Invalid("audit", "yes", "no processes move in the mode "+mode, "leave it out, or move the container live")
 	}
+	if r.GetStandby() && mode != cluster.ModeAuto && mode != cluster.ModePreCopy {
+		return nil, rpcerr.Invalid("standby", "yes", "only a pre-copy has twins, and the mode is "+mode, "leave one of them out")
+	}
 	if r.MaxDowntimeNs < 0 {
 		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "negative", "give a time such as 200ms, or none")
 	}
@@ -66,7 +69,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 			return "", err
 		}
 		m, err := t.Queue.EnqueueWith(tx, c, r.With, r.Assume, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: throttles(ctx, tx.State(), r),
-			CloseSessions: r.CloseSessions, Storage: storageOf(r), Audit: r.Audit, Rehearse: rehearse}, now)
+			CloseSessions: r.CloseSessions, Storage: storageOf(r), Audit: r.Audit, Rehearse: rehearse, Twins: r.Standby}, now)
 		if err == nil && !rehearse {
 			lost, err = tx.GuardMove(m, r.ToStart)
 		}

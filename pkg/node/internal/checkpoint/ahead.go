@@ -38,7 +38,7 @@ type memoryAndSleepers struct {
 // the freeze is longer.
 func (m memoryAndSleepers) DumpAhead(ctx context.Context) {
 	s := m.dumper
-	if !hostconfig.DumpsAhead() || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
+	if !hostconfig.DumpsAhead() && !s.standby || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
 		return
 	}
 	begin, ended := time.Now(), make(chan *ahead.Sleepers, 1)

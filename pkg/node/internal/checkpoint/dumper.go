@@ -47,6 +47,7 @@ type Dumper struct {
 	cpuUse   int64              // before it was slowed down, in microseconds per period; 0: it was not
 	carry    *carry.Source      // nil: not armed
 	growth   *growth            // nil: it is not frozen for a dump
+	standby  bool               // twins are wanted
 	sound    bool               // it has nothing left of a CRIU
 }
 

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,11 +12,14 @@ import (
 )
 
 // Twins tells whether the target is to restore the container from an early dump, and then why it cannot.
-func (m memoryAndSleepers) Twins() (wanted bool, obstacle error) {
+func (m memoryAndSleepers) Twins(order *bool) (wanted bool, obstacle error) {
 	s := m.dumper
+	s.standby = *cmp.Or(order, new(hostconfig.MakesTwins()))
 	switch spec := s.c.Spec; {
-	case !hostconfig.MakesTwins() || slices.Contains(turnedOff(), twins.Feature):
+	case !s.standby || slices.Contains(turnedOff(), twins.Feature):
 		return false, nil
+	case !s.has(twins.Feature):
+		return true, errors.New("the source's CRIU is too old")
 	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
 		return true, errors.New("the target's agent or CRIU is too old")
 	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.HostDevices()) > 0:

@@ -129,7 +129,7 @@ func (c Config) LogDir() string { return filepath.Join(c.DataDir, "log") }
 const DefaultResticDir = "/etc/vzcluster/restic"
 
 // DumpsAhead tells whether a pre-copy from this host dumps sleeping processes before the freeze.
-func DumpsAhead() bool { return os.Getenv("VZCLUSTER_DUMP_AHEAD") == "1" || MakesTwins() }
+func DumpsAhead() bool { return os.Getenv("VZCLUSTER_DUMP_AHEAD") == "1" }
 
-// MakesTwins tells whether a pre-copy from this host has the target restore the processes before the last freeze.
+// MakesTwins tells whether a pre-copy from this host is a stand-by restore, unless its order says.
 func MakesTwins() bool { return os.Getenv("VZCLUSTER_STANDBY") == "1" }

@@ -42,6 +42,7 @@ type Request struct {
 	Storage       *string // see [cluster.Migration], also for the next two
 	Audit         bool
 	Rehearse      bool
+	Twins         *bool
 	Retain        bool // the source is to keep its copy, if it can
 	Vacate        bool // it is to keep none
 }
@@ -57,6 +58,11 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 	}
 	if r.Audit = r.Audit && cluster.Live(mode); r.Audit {
 		if r.Exclude, err = requireAgents(tx.State(), c, r, "--audit"); err != nil {
+			return cluster.Migration{}, err
+		}
+	}
+	if r.Twins != nil {
+		if err := record.RequireFormat(tx.State(), cluster.Format6, "--standby"); err != nil {
 			return cluster.Migration{}, err
 		}
 	}
@@ -85,7 +91,7 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: cmp.Or(r.Downtime, q.Downtime), Throttle: r.Throttle && cluster.Live(mode), Plan: r.Plan,
 		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
 		Phase:    cluster.PhasePending, Reserved: arrived.Spec.Need(), Storage: r.Storage, Predicted: q.Estimate(tx, c, target.Name, now),
-		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now, Audit: r.Audit, Rehearse: r.Rehearse,
+		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now, Audit: r.Audit, Rehearse: r.Rehearse, Twins: r.Twins,
 	}
 	if r.KeepGoal && cluster.Live(mode) && m.Downtime > 0 {
 		m.KeepGoal = tx.State().FormatInForce() >= cluster.Format5 && source.Info.Features.Format >= cluster.Format5
