@@ -137,6 +137,9 @@ func (h *History) observe(m cluster.Migration) {
 		}
 		return
 	}
+	if s.Twins > 0 {
+		return // the estimate is that of a move without them
+	}
 	if 2*s.Work.Transfer > max(s.Expected, s.Frozen) && len(h.recent[""]) > 0 {
 		return // the fixed work is lost in the error of the transfer's estimate
 	}

@@ -166,3 +166,12 @@ func TestRefusedMoves(t *testing.T) {
 		}
 	}
 }
+
+// A move with twins says nothing of one without.
+func TestTwinsTeachNoFactor(t *testing.T) {
+	m := cluster.Migration{CTID: "101", Phase: cluster.PhaseDone, Predicted: cluster.Prediction{Factor: 1},
+		Stats: cluster.MigrationStats{Expected: time.Second, Frozen: time.Second / 4, Twins: 500}}
+	if f, want := Remember([]cluster.Migration{m}, cluster.DefaultRebalance, time.Now()).Factor("101"), Remember(nil, cluster.DefaultRebalance, time.Now()).Factor("101"); f != want {
+		t.Errorf("the factor is %v, want %v", f, want)
+	}
+}

@@ -160,9 +160,6 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		cancel()
 		_ = r.memory.Wait()
 	}()
-	if err := t.discardTwins(r.ctx); err != nil { // the source has given them up with the former stream
-		return err
-	}
 	_, replies, err := t.taker.OpenListing(r.ctx, open, r.send)
 	if err != nil {
 		return err
@@ -171,11 +168,18 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 	if err := r.expectImages(); err != nil {
 		return err
 	}
-	defer func() { r.files.close() }()
+	defer func() {
+		if r.files.close(); !r.complete {
+			r.dropImages()
+		}
+	}()
 	if r.sleepers, err = t.expectSleepers(); err != nil {
 		return err
 	}
 	defer r.sleepers.close()
+	if err := t.discardTwins(r.ctx); err != nil { // the source has given them up with the former stream
+		return err
+	}
 	kept, err := t.memory.open(t.memoryFile(), t.imageLimit(), open.Session)
 	if err != nil {
 		return err

@@ -31,12 +31,13 @@ type twinKeeper interface {
 	CompareTwins(a Attempt, dir string) error
 	// UpdateTwins is Restore for that dump. If they are spoiled, they are gone, and Restore can follow.
 	UpdateTwins(ctx context.Context, a Attempt, dir string, begun func()) (spoiled, err error)
-	// DiscardTwins kills them. Prepare has to be repeated.
+	// DiscardTwins kills them, if there are any, and undoes Prepare. That has to be repeated.
 	DiscardTwins(a Attempt) error
 }
 
 type targetTwins struct {
 	stand atomic.Bool
+	stale atomic.Bool // see dropImages
 	count int // of processes
 	made  int // how often
 }
@@ -98,16 +99,23 @@ func (r *receiving) withoutTwins() error {
 	return r.tree.CheckInodes()
 }
 
-// discardTwins leaves the target as ready for a restore as it was before them.
+// discardTwins leaves the target as ready for a restore as it was before them, and before their images.
 func (t *Target) discardTwins(ctx context.Context) error {
-	if !t.twins.stand.Swap(false) {
+	keeper, ok := optional[twinKeeper](t.cfg.Engine)
+	if stand, stale := t.twins.stand.Swap(false), t.twins.stale.Swap(false); !ok || !stand && !stale {
 		return nil
 	}
-	keeper, _ := optional[twinKeeper](t.cfg.Engine)
 	if err := keeper.DiscardTwins(t.attempt); err != nil {
 		return err
 	}
 	return t.prepareAgain(ctx)
+}
+
+// dropImages is for a dump that will not be restored. The engine may have begun with it.
+func (r *receiving) dropImages() {
+	if len(r.files.files) > 0 && isClosed(r.t.armed) {
+		r.t.twins.stale.Store(true)
+	}
 }
 
 func (t *Target) prepareAgain(ctx context.Context) error {
@@ -131,7 +139,8 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 		if t.twins.made == 1 {
 			answer.Why = "the target has no room for two copies of its memory"
 		}
-		return answer, errors.Join(r.expectImages(), r.withoutTwins())
+		r.dropImages()
+		return answer, errors.Join(r.expectImages(), r.withoutTwins(), t.discardTwins(r.ctx))
 	}
 	if err := r.withoutTwins(); err != nil {
 		return nil, err

@@ -267,6 +267,28 @@ FIXTURE(fits_robust_mutex)
 	CHECK(waitpid(owner, NULL, 0) == owner && pthread_mutex_trylock(m) == EOWNERDEAD);
 }
 
+FIXTURE(fits_stopped_child)
+{
+	int bell[2], status;
+	pid_t child;
+
+	SYS(pipe(bell));
+	if (!(child = SYS(fork()))) {
+		alarm(1000); /* so that its twin has to make a call */
+		_exit(!got(bell[0], "go") || alarm(0) < 900);
+	}
+	usleep(100000);
+	SYS(kill(child, SIGSTOP));
+	CHECK(waitpid(child, &status, WUNTRACED) == child);
+	early();
+	put(bell[1], "go");
+	last();
+	usleep(100000);
+	CHECK(waitpid(child, &status, WNOHANG | WUNTRACED) == 0);
+	SYS(kill(child, SIGCONT));
+	CHECK(waitpid(child, &status, 0) == child && status == 0);
+}
+
 /* The end of the discarded twin must not release the mutex. */
 FIXTURE(unfit_directory)
 {

@@ -219,3 +219,20 @@ func TestFileChangesAfterLastRound(t *testing.T) {
 		})
 	}
 }
+
+// A container may run on after a dump. What was sent beside that is not what the hashes of the round before describe.
+func TestPageChangesBackAfterADump(t *testing.T) {
+	f := must(os.CreateTemp("/dev/shm", "memcopy"))
+	defer os.Remove(f.Name())
+	defer f.Close()
+	must(f.Write(content))
+	r := newRig(t, nil, func() []*os.File { return []*os.File{must(os.Open(f.Name()))} })
+	for _, first := range []byte{content[0] + 1, content[0]} {
+		r.round()
+		must(f.WriteAt([]byte{first}, 0))
+		r.freeze()
+		r.rounds++
+		check(r.arrived(r.shared[0].id.ID, f))
+		must(f.WriteAt(content[:1], 0))
+	}
+}

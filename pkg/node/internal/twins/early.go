@@ -67,8 +67,6 @@ func (d *dump) unfit() error {
 
 func (p *process) unfit() string {
 	switch {
-	case p.state() != alive:
-		return "is stopped"
 	case len(p.mm.Aios) > 0:
 		return "has a ring for asynchronous I/O"
 	case p.vdso() == nil:

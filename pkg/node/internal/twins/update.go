@@ -142,7 +142,7 @@ func (u *Update) keep(p *process) error {
 
 func (u *Update) compareProcess(was, now *process) error {
 	if was.state() != now.state() {
-		return errors.New("it has ended")
+		return errors.New("it has stopped, continued or ended")
 	}
 	for i, t := range now.threads {
 		if err := u.compareThreads(was.threads[i].core, t.core); err != nil {
