@@ -385,9 +385,7 @@ func (r *receiving) manifest(frame *vzpb.TransferManifest) error {
 		return err
 	}
 	if m.Memory {
-		if st.memory, err = t.memory.seal(); err != nil {
-			return err
-		}
+		st.memory = t.memory.coming()
 	}
 	end()
 	t.serve.mu.Lock()

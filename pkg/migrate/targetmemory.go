@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/vzcluster/vzcluster/internal/prefill"
+	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -102,6 +103,12 @@ func (m *comingMemory) seal() (*pagestore.Store, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.store, m.store.Seal()
+}
+
+// unseal has the store take pages again.
+func (m *comingMemory) unseal() error {
+	store, _ := hidden.ExtensionOf[interface{ Unseal() error }](m.coming())
+	return store.Unseal()
 }
 
 // reopen opens what an earlier life of this agent has sealed.

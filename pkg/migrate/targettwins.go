@@ -1,15 +1,17 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
-	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -49,11 +51,14 @@ const (
 	twinsLimit = 25 * time.Second
 )
 
-// forTwins takes a verified dump, and tells whether it is the last one.
+// forTwins takes a verified dump, and tells whether it is the last one. Then the store is sealed.
 func (r *receiving) forTwins(frame *vzpb.TransferManifest, m *Manifest, arrived time.Time) (final bool, err error) {
 	t := r.t
 	if frame.Dump == vzpb.TransferDump_TRANSFER_DUMP_FINAL {
-		return true, r.withoutTwins()
+		if err = r.withoutTwins(); err == nil && m.Memory {
+			_, err = t.memory.seal()
+		}
+		return true, err
 	}
 	keeper, ok := optional[twinKeeper](t.cfg.Engine)
 	if !ok || !m.Memory {
@@ -61,11 +66,17 @@ func (r *receiving) forTwins(frame *vzpb.TransferManifest, m *Manifest, arrived 
 	}
 	if frame.Dump == vzpb.TransferDump_TRANSFER_DUMP_UPDATE {
 		fit := &vzpb.TransferFit{}
+		var sealing errgroup.Group
+		sealing.Go(func() error { _, err := t.memory.seal(); return err })
+		defer func() { err = cmp.Or(err, sealing.Wait()) }()
 		if err := failpoint.Do(r.ctx, stepCompare, func() error { return r.compare(keeper) }); err != nil {
 			fit.Why = err.Error()
 		}
 		if err := r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Fit{Fit: fit}}); err != nil || fit.Why == "" {
 			return true, err
+		}
+		if err := cmp.Or(sealing.Wait(), t.memory.unseal()); err != nil {
+			return false, err
 		}
 	}
 	answer, err := r.standBy(keeper, arrived.Add(-time.Duration(max(frame.AgeNs, 0))))
@@ -157,8 +168,7 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 			return nil, err
 		}
 	}
-	unsealer, _ := hidden.ExtensionOf[interface{ Unseal() error }](store)
-	if err := errors.Join(unsealer.Unseal(), r.expectImages()); err != nil {
+	if err := errors.Join(t.memory.unseal(), r.expectImages()); err != nil {
 		return nil, err
 	}
 	if t.twins.stand.Store(failed == nil); failed != nil {

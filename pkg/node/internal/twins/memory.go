@@ -155,18 +155,26 @@ func (s *Set) Follow() {
 	}
 }
 
-func (u *Update) completeMemory() error {
-	for pid, t := range u.twins {
-		named := t.pages // of a sleeper
-		if now := u.last.processes[pid]; now != nil {
-			named = now.pages
-		} else if t.memory.has.Len() == named.Len() {
-			named = nil
+// apart tells whether a twin needs nothing of an update but the content of pages that it has, and its arguments.
+func (u *Update) apart(t *twin) bool {
+	return u.last.processes[t.pid] == nil && t.memory.has.Len() == t.pages.Len() && u.tables[t.pid] == nil
+}
+
+// completeTwins does either those that are apart, which takes no order, or the others.
+func (u *Update) completeTwins(twins []*twin, apart bool) error {
+	for _, t := range twins {
+		var named *memory.Pages
+		if !apart {
+			named = cmp.Or(u.last.processes[t.pid], t.process).pages
 		}
 		if err := t.memory.complete(u.cfg.Store, named); err != nil {
 			return fmt.Errorf("memory of %s: %w", t.name(), err)
 		}
 	}
+	return nil
+}
+
+func (u *Update) completeSegments() error {
 	for id, named := range u.last.segments {
 		if err := u.segments[id].complete(u.cfg.Store, named); err != nil {
 			return fmt.Errorf("shared memory %d: %w", id, err)

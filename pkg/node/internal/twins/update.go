@@ -12,6 +12,7 @@ import (
 	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -252,6 +253,8 @@ type Hooks struct {
 	Filled func() error
 	// Restored: all descriptors are as a restore leaves them, and the connections are in repair mode.
 	Restored func() error
+	// Held: they are as they will run, except that sleepers may still be getting pages.
+	Held func() error
 }
 
 // Apply makes the changes. The store is sealed. images has the threads and connections of the dump, as they are to be restored here.
@@ -264,9 +267,20 @@ func (u *Update) Apply(ctx context.Context, images string, hooks Hooks) error {
 	give := func(what int32, data string) func() error {
 		return func() error { _, err := u.holder.order(what, 0, []byte(data)); return err }
 	}
+	byKind := map[bool][]*twin{}
+	for _, t := range u.twins {
+		byKind[u.apart(t)] = append(byKind[u.apart(t)], t)
+	}
+	var sleepers errgroup.Group
+	defer func() { _ = sleepers.Wait() }() // its error is a step's
+	complete := func() error {
+		err := errors.Join(u.completeTwins(byKind[false], false), u.completeSegments())
+		sleepers.Go(func() error { return u.completeTwins(byKind[true], true) })
+		return err
+	}
 	steps := slices.Concat(
-		[]func() error{give(orderImages, images)}, u.remap, []func() error{u.completeMemory, hooks.Filled, u.changeTables}, u.contents,
-		[]func() error{hooks.Restored, give(orderResume, ""), u.raiseEvents, u.setRegisters})
+		[]func() error{give(orderImages, images)}, u.remap, []func() error{complete, hooks.Filled, u.changeTables}, u.contents,
+		[]func() error{hooks.Restored, give(orderResume, ""), u.raiseEvents, u.setRegisters, hooks.Held, sleepers.Wait})
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return errors.Join(ctx.Err(), err)
