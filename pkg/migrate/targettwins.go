@@ -40,8 +40,8 @@ type twinKeeper interface {
 type targetTwins struct {
 	stand atomic.Bool
 	stale atomic.Bool // see dropImages
-	count int // of processes
-	made  int // how often
+	count int         // of processes
+	made  int         // how often
 }
 
 const (

@@ -161,8 +161,7 @@ func (t *Restorer) applyUpdate(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	defer s.Close()
-	return s.update.Apply(ctx, images, twins.Hooks{
+	err = s.update.Apply(ctx, images, twins.Hooks{
 		Filled: func() error {
 			for _, write := range s.writes {
 				if err := write(s.update); err != nil {
@@ -172,6 +171,10 @@ func (t *Restorer) applyUpdate(ctx context.Context, dir string) error {
 			return errors.Join(t.carry.CatchUp(carry.Network), t.carry.CatchUp(carry.Mounted))
 		},
 		Restored: func() error { return t.carry.CatchUp(carry.Restored) },
-		Held:     func() error { return t.carry.Restore(t.box.Init, carry.Held) },
 	})
+	if err != nil {
+		return err
+	}
+	s.Close()
+	return t.carry.Restore(t.box.Init, carry.Held)
 }

@@ -160,7 +160,7 @@ func (u *Update) apart(t *twin) bool {
 	return u.last.processes[t.pid] == nil && t.memory.has.Len() == t.pages.Len() && u.tables[t.pid] == nil
 }
 
-// completeTwins does either those that are apart, which takes no order, or the others.
+// completeTwins gives CRIU no order for those that are apart.
 func (u *Update) completeTwins(twins []*twin, apart bool) error {
 	for _, t := range twins {
 		var named *memory.Pages

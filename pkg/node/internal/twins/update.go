@@ -249,12 +249,10 @@ func (u *Update) compareRest() error {
 
 // Hooks are the caller's steps of an update.
 type Hooks struct {
-	// Filled: their memory is complete, and they have no connections yet.
+	// Filled: they have no connections yet, and only sleepers may still lack pages.
 	Filled func() error
 	// Restored: all descriptors are as a restore leaves them, and the connections are in repair mode.
 	Restored func() error
-	// Held: they are as they will run, except that sleepers may still be getting pages.
-	Held func() error
 }
 
 // Apply makes the changes. The store is sealed. images has the threads and connections of the dump, as they are to be restored here.
@@ -273,14 +271,11 @@ func (u *Update) Apply(ctx context.Context, images string, hooks Hooks) error {
 	}
 	var sleepers errgroup.Group
 	defer func() { _ = sleepers.Wait() }() // its error is a step's
-	complete := func() error {
-		err := errors.Join(u.completeTwins(byKind[false], false), u.completeSegments())
-		sleepers.Go(func() error { return u.completeTwins(byKind[true], true) })
-		return err
-	}
+	sleepers.Go(func() error { return u.completeTwins(byKind[true], true) })
+	complete := func() error { return u.completeTwins(byKind[false], false) }
 	steps := slices.Concat(
-		[]func() error{give(orderImages, images)}, u.remap, []func() error{complete, hooks.Filled, u.changeTables}, u.contents,
-		[]func() error{hooks.Restored, give(orderResume, ""), u.raiseEvents, u.setRegisters, hooks.Held, sleepers.Wait})
+		[]func() error{give(orderImages, images)}, u.remap, []func() error{complete, u.completeSegments, hooks.Filled, u.changeTables}, u.contents,
+		[]func() error{sleepers.Wait, hooks.Restored, give(orderResume, ""), u.raiseEvents, u.setRegisters})
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return errors.Join(ctx.Err(), err)
