@@ -232,6 +232,7 @@ func cloneMigration(m cluster.Migration) cluster.Migration {
 	m.From.Stages = slices.Clone(m.From.Stages)
 	m.To.Stages = slices.Clone(m.To.Stages)
 	m.Storage = cloneValue(m.Storage)
+	m.Twins = cloneValue(m.Twins)
 	m.Predicted.Ways = slices.Clone(m.Predicted.Ways)
 	if p := m.Stats.PreCopy; p != nil {
 		m.Stats.PreCopy = &cluster.PreCopy{Rounds: slices.Clone(p.Rounds)}
