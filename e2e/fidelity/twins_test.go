@@ -25,7 +25,7 @@ const (
 	twinsUpdate  failpoint.Step = "host.twins-update"
 )
 
-// newTwinned is a guest with fixtures of testdata/twins.c. Its gate is in its root, which twins allow.
+// newTwinned is a guest with fixtures of testdata/twin*.c. Its gate is in its root, which twins allow.
 func newTwinned(t *testing.T, fixtures []string, args ...string) gated {
 	g := gated{guest: newQuietGuest(t, args...), fixtures: fixtures}
 	ct, err := c.Container(t.Context(), g.name)
@@ -38,10 +38,12 @@ func newTwinned(t *testing.T, fixtures []string, args ...string) gated {
 }
 
 func twinFixtures(t *testing.T, prefix string) (all []string) {
-	source, err := os.ReadFile("testdata/twins.c")
-	harness.Check(t, err)
-	for _, m := range regexp.MustCompile(`(?m)^FIXTURE\((`+prefix+`\w+)`).FindAllStringSubmatch(string(source), -1) {
-		all = append(all, m[1])
+	for _, name := range []string{"twins", "twinfiles", "twintree"} {
+		source, err := os.ReadFile("testdata/" + name + ".c")
+		harness.Check(t, err)
+		for _, m := range regexp.MustCompile(`(?m)^FIXTURE\((`+prefix+`\w+)`).FindAllStringSubmatch(string(source), -1) {
+			all = append(all, m[1])
+		}
 	}
 	return all
 }
@@ -82,8 +84,7 @@ func TestTwinsAreUpdated(t *testing.T) {
 
 func TestTwinsAreMadeAnew(t *testing.T) {
 	for fixture, want := range map[string]string{
-		"directory": "name has changed", "handler": "sigactions has changed", "child": "has started", "replaced_file": "was replaced under its twin",
-		"unix_queue": "the queue of a unix socket has changed",
+		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_file": "it is deleted", "orphan": "in another session",
 	} {
 		t.Run(fixture, func(t *testing.T) {
 			m := newTwinned(t, []string{"unfit_" + fixture}).changeAfterTheEarlyDump()

@@ -29,6 +29,8 @@ type twinKeeper interface {
 	MakeTwins(ctx context.Context, a Attempt, dir string, memory *pagestore.Store, taken time.Time) (processes int, err error)
 	// FollowMemory gives them the pages that have come.
 	FollowMemory(a Attempt)
+	// FreeInodes has them close the files that the copy has removed.
+	FreeInodes(a Attempt) error
 	// CompareTwins tells why they cannot become what dir describes.
 	CompareTwins(a Attempt, dir string) error
 	// UpdateTwins is Restore for that dump. If they are spoiled, they are gone, and Restore can follow.
@@ -90,8 +92,10 @@ func (r *receiving) compare(keeper twinKeeper) error {
 	if !r.t.twins.stand.Load() {
 		return errors.New("the target has none")
 	}
-	if err := r.tree.CheckInodes(); err != nil {
-		return err
+	if r.tree.CheckInodes() != nil {
+		if err := cmp.Or(keeper.FreeInodes(r.t.attempt), r.takeInodes()); err != nil {
+			return err
+		}
 	}
 	return keeper.CompareTwins(r.t.attempt, r.t.images())
 }
@@ -104,8 +108,15 @@ func (r *receiving) withoutTwins() error {
 	if err := r.t.discardTwins(r.ctx); err != nil || r.final == nil {
 		return err
 	}
-	if err := r.tree.EndRound(r.ctx, r.final); err != nil {
-		return err
+	return r.takeInodes()
+}
+
+// takeInodes ends the last round again, for the files that could not get their numbers.
+func (r *receiving) takeInodes() error {
+	if r.final != nil {
+		if err := r.tree.EndRound(r.ctx, r.final); err != nil {
+			return err
+		}
 	}
 	return r.tree.CheckInodes()
 }

@@ -1,60 +1,5 @@
-/* A process changes after its twin was made from the early dump. See twins_test.go. */
-#include "case.h"
-#include <pthread.h>
-#include <sys/epoll.h>
-#include <sys/eventfd.h>
-#include <sys/mount.h>
-#include <sys/syscall.h>
-#include <sys/shm.h>
-#include <sys/time.h>
-#include <sys/timerfd.h>
-#include <time.h>
-
-#define PAGE 4096L
-#define RW (PROT_READ | PROT_WRITE)
-
-static void tell(const char *word)
-{
-	char path[64];
-
-	snprintf(path, sizeof path, "/gate/%s.%d", word, getpid());
-	SYS(mknod(path, S_IFREG | 0666, 0));
-}
-
-/* Returns after the early dump. */
-static void early(void)
-{
-	tell("asleep");
-	while (access("/gate/open", F_OK))
-		usleep(20000);
-}
-
-/* The last dump comes during this. */
-static void last(void)
-{
-	tell("changed");
-	migration();
-}
-
-static char *map(long pages, int flags, int fd, char fill)
-{
-	char *at = (char *)SYS(mmap(NULL, pages * PAGE, RW, flags | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0));
-
-	return fill ? memset(at, fill, pages * PAGE) : at;
-}
-
-static int all(const char *at, long pages, char value) { return at[0] == value && !memcmp(at, at + 1, pages * PAGE - 1); }
-
-static int file(const char *name, long pages, char fill)
-{
-	int fd = SYS(open(name, O_RDWR | O_CREAT, 0600));
-	char page[PAGE];
-
-	memset(page, fill, PAGE);
-	while (pages--)
-		SYS(write(fd, page, PAGE));
-	return fd;
-}
+/* Memory, timers and the content of files; and what no update knows. */
+#include "twins.h"
 
 static long deep(int levels)
 {
@@ -116,11 +61,6 @@ FIXTURE(fits_shared_memory)
 	CHECK(pread(large, text, 6, 50 * PAGE) == 6 && !strcmp(text, "middle"));
 	CHECK(pread(large, text, 8, 100 * PAGE - 1) == 5 && !memcmp(text, "lmore", 5));
 	CHECK(pread(small, text, 8, 0) == 3 && pread(inside, text, 8, PAGE - 1) == 4 && !memcmp(text, "iend", 4));
-}
-
-static void watch(int set, int how, int fd, int data)
-{
-	SYS(epoll_ctl(set, how, fd, &(struct epoll_event){ EPOLLIN, { .u64 = data } }));
 }
 
 FIXTURE(fits_descriptors)
@@ -290,66 +230,50 @@ FIXTURE(fits_stopped_child)
 }
 
 /* The end of the discarded twin must not release the mutex. */
-FIXTURE(unfit_directory)
+FIXTURE(unfit_timer)
 {
 	pthread_mutex_t *m = robust();
-	char path[64];
+	timer_t timer;
 
 	early();
 	CHECK(!pthread_mutex_lock(m));
-	SYS(chdir("/gate"));
+	SYS(timer_create(CLOCK_MONOTONIC, NULL, &timer));
 	last();
-	CHECK(!strcmp(getcwd(path, sizeof path), "/gate") && m->__data.__lock == getpid());
+	SYS(timer_delete(timer));
+	CHECK(m->__data.__lock == getpid());
 }
 
-static void handler(int signal) {}
-
-FIXTURE(unfit_handler)
+FIXTURE(unfit_terminal)
 {
-	early();
-	signal(SIGUSR1, handler);
-	last();
-	CHECK(signal(SIGUSR1, SIG_DFL) == handler);
-}
-
-FIXTURE(unfit_child)
-{
-	pid_t child;
+	int fd;
 
 	early();
-	child = CHILD();
+	fd = SYS(open("/dev/ptmx", O_RDWR | O_NOCTTY));
 	last();
-	SYS(kill(child, SIGKILL));
+	SYS(close(fd));
 }
 
-/* Both dumps name the same path. */
-FIXTURE(unfit_replaced_file)
+FIXTURE(unfit_deleted_file)
 {
 	int fd = file("f", 1, 'o');
 	char c;
 
 	early();
 	SYS(unlink("f"));
-	SYS(mkdir("f", 0700)); /* so that the copy cannot take the new file for the old one */
-	SYS(dup2(file("f/g", 1, 'n'), fd));
-	SYS(close(fd + 1));
-	SYS(rename("f/g", "g"));
-	SYS(rmdir("f"));
-	SYS(rename("g", "f"));
+	SYS(pwrite(fd, "n", 1, 0));
 	last();
-	SYS(pwrite(fd, "x", 1, 1));
-	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'n' && pread(SYS(open("f", O_RDONLY)), &c, 1, 1) == 1 && c == 'x');
+	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'n');
 }
 
-FIXTURE(unfit_unix_queue)
+FIXTURE(unfit_orphan)
 {
-	int pair[2];
+	pid_t child;
 
-	SYS(socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
 	early();
-	put(pair[0], "queued");
+	if (!(child = SYS(fork())))
+		_exit(CHILD() < 0);
+	SYS(waitpid(child, NULL, 0));
 	last();
-	CHECK(got(pair[1], "queued"));
 }
 
 /* The program has ended, so its file can be written to; its twin still runs it. */

@@ -20,6 +20,11 @@ func (p *Process) Open(name string, flags int) (int, error) {
 		return -1, err
 	}
 	defer unix.Close(root)
+	return OpenInRoot(root, name, flags)
+}
+
+// OpenInRoot is [Process.Open] for an open root.
+func OpenInRoot(root int, name string, flags int) (int, error) {
 	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
 	for try := 0; ; try++ {
 		fd, err := unix.Openat2(root, name, &how)

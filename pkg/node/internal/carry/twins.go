@@ -1,13 +1,21 @@
 package carry
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 )
 
 // Twins are restored from an early dump, and brought up to date with the last one. A unit either has the same state in both, or is *late*:
-// twins get nothing of it until the end, and then all its stages run with the last state.
+// twins get nothing of it until the end, and then all its stages run with the last state. A [Follower] gives them both.
+
+// Follower is a unit that can take twins from the early state to some later ones.
+type Follower interface {
+	// Since reduces the unit to what the twins lack, or tells why they cannot get that. early is of its type. made tells whether the
+	// update makes a descriptor's file anew.
+	Since(early Unit, made func(Ref) bool) error
+}
 
 // Tracee is a stopped thread that makes system calls.
 type Tracee interface {
@@ -33,6 +41,9 @@ func (g *Guest) RememberTwins() error {
 	return err
 }
 
+// Twin is a process for [Process.Dup], [Process.Open] and calls. Its files and status are not read.
+func Twin(host, pid int) *Process { return &Process{Host: host, PID: pid, pidfd: -1, twin: true} }
+
 // Changed has the next snapshot read a twin anew.
 func (g *Guest) Changed(host int) { delete(g.twins, host) }
 
@@ -51,7 +62,13 @@ func (g *Guest) unchangedTwins(pids []int) (all []*Process, others []int) {
 type twinUnits struct {
 	late  func(Unit) bool
 	early []Unit  // as they came, in the order of Target.units
-	last  *Target // nil: no dump has fitted
+	last  *Target // see LoadLast
+}
+
+// again tells whether a unit runs with the last state.
+func (t *twinUnits) again(u Unit) bool {
+	_, follows := u.(Follower)
+	return follows || t.late(u)
 }
 
 // ForTwins comes before Load. Until [Target.CatchUp], Restore leaves out the late units.
@@ -76,46 +93,79 @@ func blank(units []Unit) []Unit {
 // Guest is the restored container. It is not to be used beside the other methods.
 func (t *Target) Guest() *Guest { return t.guest }
 
-// Compare tells why the twins cannot get the state of the last dump. fresh are units as [Prepare] got them.
-func (t *Target) Compare(images string, fresh []Unit) error {
+// LoadLast reads the state of a later dump. fresh are units as [Prepare] got them.
+func (t *Target) LoadLast(images string, fresh []Unit) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last := &Target{guest: t.guest, known: blank(fresh)}
+	t.twins.last = &Target{guest: t.guest, known: blank(fresh)}
 	for i, u := range fresh {
-		if t.twins.late(u) {
-			last.known[i] = u
+		if t.twins.again(u) {
+			t.twins.last.known[i] = u
 		}
 	}
-	if err := last.Load(images); err != nil {
-		return err
-	}
+	return t.twins.last.Load(images)
+}
+
+// Compare tells why the twins cannot get that state. See [Follower] for made.
+func (t *Target) Compare(made func(Ref) bool) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last := t.twins.last
 	if !slices.Equal(Names(last.units), Names(t.units)) {
 		return fmt.Errorf("%s names other units", Image)
 	}
 	for i, u := range last.units {
-		if _, restores := u.(Restorer); restores && !t.twins.late(u) && !reflect.DeepEqual(u, t.twins.early[i]) {
-			return fmt.Errorf("the state of the kind %q has changed", u.Name())
+		var err error
+		if f, follows := u.(Follower); follows {
+			err = f.Since(t.twins.early[i], made)
+		} else if _, restores := u.(Restorer); restores && !t.twins.late(u) && (!reflect.DeepEqual(u, t.twins.early[i]) || names(reflect.ValueOf(u), made)) {
+			err = errors.New("it has changed")
+		}
+		if err != nil {
+			return fmt.Errorf("the state of the kind %q: %w", u.Name(), err)
 		}
 	}
-	t.twins.last = last
 	return nil
 }
 
-// CatchUp runs a stage up to [Restored] of the late units, after Compare. After that stage Restore runs all units.
+// names tells whether what was sent of a value has a [Ref] that matches.
+func names(v reflect.Value, match func(Ref) bool) (found bool) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return !v.IsNil() && names(v.Elem(), match)
+	case reflect.Struct:
+		if v.Type() == reflect.TypeFor[Ref]() {
+			return match(v.Interface().(Ref))
+		}
+		for i := range v.NumField() {
+			found = found || v.Type().Field(i).IsExported() && names(v.Field(i), match)
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			return false
+		}
+		for key, element := range v.Seq2() {
+			found = found || names(key, match) || names(element, match)
+		}
+	}
+	return found
+}
+
+// CatchUp runs a stage up to [Restored] of the late units and the followers, after Compare. After that stage Restore runs all units.
 func (t *Target) CatchUp(stage Stage) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	last, late := t.twins.last, t.twins.late
+	last, again := t.twins.last, t.twins.again
 	if stage == Restored {
 		t.guest.Refresh()
 		for i, u := range last.units {
-			if late(u) {
+			if again(u) {
 				t.units[i] = u
 			}
 		}
 		t.inventory, t.twins = last.inventory, nil
 	}
-	return each(t.guest, slices.DeleteFunc(slices.Clone(last.units), func(u Unit) bool { return !late(u) }), func(u Restorer) error { return u.Restore(t.guest, stage) })
+	return each(t.guest, slices.DeleteFunc(slices.Clone(last.units), func(u Unit) bool { return !again(u) }), func(u Restorer) error { return u.Restore(t.guest, stage) })
 }
 
 // running returns the units that Restore runs.

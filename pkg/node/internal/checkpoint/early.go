@@ -22,8 +22,8 @@ func (m memoryAndSleepers) Twins(order *bool) (wanted bool, obstacle error) {
 		return true, errors.New("the source's CRIU is too old")
 	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
 		return true, errors.New("the target's agent or CRIU is too old")
-	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.HostDevices()) > 0:
-		return true, errors.New("they would open shared storage, a bind mount or a device while the container uses it")
+	case spec.SharedStorage() != "" || len(spec.HostDevices()) > 0:
+		return true, errors.New("they would open shared storage or a device while the container uses it")
 	}
 	return true, nil
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
@@ -29,17 +27,17 @@ const tmpfsArchive = "tmpfs-dev-"
 // mostArchived is how much content of files in memory may come with the images of twins, in bytes.
 const mostArchived = 64 << 20
 
-// memoryFiles is the archives of a dump: /dev, and each tmpfs. The files of twins may change their content, and nothing else but times,
-// which the units set.
+// memoryFiles is the archives of a dump: /dev, and each tmpfs. The units set the times and extended attributes of the twins' files.
 type memoryFiles struct {
 	archives map[string]*archive // by image
 }
 
 type archive struct {
 	raw     []byte
+	hostIDs bool // its owners are not the container's
 	entries map[string]archived
-	// open reaches a file of the twins; nil: none of them sees all of this file system.
-	open func(name string) (*os.File, error)
+	// top opens this file system of the twins; nil: none of them sees all of it.
+	top func() (int, error)
 }
 
 type archived struct {
@@ -103,7 +101,7 @@ func readMemoryFiles(dir string, before *memoryFiles) (memoryFiles, error) {
 		if name != devicesImage && !strings.HasPrefix(name, tmpfsArchive) {
 			continue
 		}
-		a := &archive{}
+		a := &archive{hostIDs: name == devicesImage}
 		if a.raw, err = os.ReadFile(filepath.Join(dir, name)); err != nil {
 			return all, err
 		}
@@ -158,15 +156,13 @@ func (all memoryFiles) attach(set *twins.Set, images, devices string) error {
 		return err
 	}
 	if a := all.archives[devicesImage]; a != nil {
-		a.open = func(name string) (*os.File, error) { return openInTmpfs(devices, ".", name) }
+		a.top = func() (int, error) { return unix.Open(devices, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) }
 	}
 	for namespace, table := range tables {
-		viewer := set.Viewer(namespace)
+		root, seen := set.Root(namespace)
 		for _, m := range table.Exposed() {
-			if a := all.archives[fmt.Sprintf("%s%d.tar.gz.img", tmpfsArchive, m.Device)]; a != nil && m.Root == "/" && m.Flags&unix.MS_RDONLY == 0 && viewer != 0 {
-				a.open = func(name string) (*os.File, error) {
-					return openInTmpfs(fmt.Sprintf("/proc/%d/root", viewer), m.Point, name)
-				}
+			if a := all.archives[fmt.Sprintf("%s%d.tar.gz.img", tmpfsArchive, m.Device)]; a != nil && m.Root == "/" && m.Flags&unix.MS_RDONLY == 0 && seen {
+				a.top = func() (int, error) { return carry.OpenInRoot(root, m.Point, unix.O_PATH|unix.O_DIRECTORY) }
 			}
 		}
 	}
@@ -175,7 +171,7 @@ func (all memoryFiles) attach(set *twins.Set, images, devices string) error {
 			if f.pages == nil || f.pages.Len() == 0 {
 				continue
 			}
-			if a.open == nil {
+			if a.top == nil {
 				return fmt.Errorf("%q is in a tmpfs that cannot be written to", name)
 			}
 			if err := set.AddFile(f.segment, f.pages, func() (*os.File, error) { return a.open(name) }); err != nil {
@@ -184,102 +180,4 @@ func (all memoryFiles) attach(set *twins.Set, images, devices string) error {
 		}
 	}
 	return nil
-}
-
-// openInTmpfs opens a regular file of the tmpfs that is mounted at a point below root.
-func openInTmpfs(root, point, name string) (*os.File, error) {
-	top, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(top)
-	mount, err := unix.Openat2(top, point, &unix.OpenHow{Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_SYMLINKS})
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(mount)
-	at, err := fstree.OpenBeneath(mount, name, unix.O_PATH)
-	if err != nil {
-		return nil, fmt.Errorf("%q: %w", name, err)
-	}
-	defer unix.Close(at)
-	var st unix.Stat_t
-	var fs unix.Statfs_t
-	if err := errors.Join(unix.Fstat(at, &st), unix.Fstatfs(at, &fs)); err != nil || st.Mode&unix.S_IFMT != unix.S_IFREG || fs.Type != unix.TMPFS_MAGIC {
-		return nil, errors.Join(err, fmt.Errorf("%q is no file in a tmpfs", name))
-	}
-	return os.OpenFile(carry.OwnPath(at), os.O_RDWR, 0)
-}
-
-// compare returns what makes these files equal to those of a later dump.
-func (all memoryFiles) compare(last memoryFiles) (writes []func(*twins.Update) error, err error) {
-	if len(all.archives) != len(last.archives) {
-		return nil, errors.New("a tmpfs has come or gone")
-	}
-	for image, now := range last.archives {
-		was := all.archives[image]
-		if was == nil {
-			return nil, errors.New("a tmpfs has come or gone")
-		}
-		for name := range was.entries {
-			if _, stays := now.entries[name]; !stays {
-				return nil, fmt.Errorf("%q in a tmpfs was removed", name)
-			}
-		}
-		for name, f := range now.entries {
-			write, err := was.compare(name, f)
-			if err != nil {
-				return nil, fmt.Errorf("%q in a tmpfs %w", name, err)
-			}
-			if write != nil {
-				writes = append(writes, write)
-			}
-		}
-	}
-	return writes, nil
-}
-
-func (a *archive) compare(name string, now archived) (func(*twins.Update) error, error) {
-	was, known := a.entries[name]
-	switch {
-	case !known:
-		return nil, errors.New("is new")
-	case !sameAttributes(was.header, now.header) || was.segment != now.segment || (was.pages == nil) != (now.pages == nil):
-		return nil, errors.New("has changed in more than its content")
-	case now.pages != nil && now.pages.Len() > 0:
-		return func(u *twins.Update) error { return u.CompleteFile(now.segment, now.pages, was.size, now.size) }, nil
-	case bytes.Equal(was.content, now.content) && was.size == now.size && was.header.PAXRecords[sizeRecord] == now.header.PAXRecords[sizeRecord]:
-		return nil, nil
-	case a.open == nil || now.header.Typeflag != tar.TypeReg || now.pages != nil || isSparse(now.header) || isSparse(was.header):
-		return nil, errors.New("has changed, and has holes or cannot be written to")
-	}
-	return func(*twins.Update) error {
-		f, err := a.open(name)
-		if err != nil {
-			return err
-		}
-		_, err = f.WriteAt(now.content, 0)
-		return errors.Join(err, f.Truncate(int64(len(now.content))), unix.Fchmod(int(f.Fd()), uint32(now.header.Mode&0o7777)), f.Close())
-	}, nil
-}
-
-func isSparse(h *tar.Header) bool {
-	for key := range h.PAXRecords {
-		if strings.HasPrefix(key, "GNU.sparse.") {
-			return true
-		}
-	}
-	return false
-}
-
-func sameAttributes(a, b *tar.Header) bool {
-	records := func(h *tar.Header) map[string]string {
-		rest := maps.Clone(h.PAXRecords)
-		maps.DeleteFunc(rest, func(key, _ string) bool {
-			return strings.HasSuffix(key, "time") && !strings.Contains(key, ".") || key == "size" || key == sizeRecord || key == neighboursRecord || strings.HasPrefix(key, "GNU.sparse.")
-		})
-		return rest
-	}
-	return a.Typeflag == b.Typeflag && a.Mode == b.Mode && a.Uid == b.Uid && a.Gid == b.Gid && a.Linkname == b.Linkname &&
-		a.Devmajor == b.Devmajor && a.Devminor == b.Devminor && maps.Equal(records(a), records(b))
 }

@@ -35,7 +35,7 @@ type standing struct {
 
 	// Once a dump has fitted:
 	update *twins.Update
-	writes []func(*twins.Update) error
+	writes fileWrites
 }
 
 // notCRIUs tells whether a file among the images is compared in this package or by the units, if at all.
@@ -62,8 +62,12 @@ func (t *Restorer) MakeTwins(ctx context.Context, dir string, store *pagestore.S
 	if err := t.carry.ForTwins(early, isLate); err != nil {
 		return 0, err
 	}
+	var binds []string
+	for _, b := range t.c.Spec.Binds {
+		binds = append(binds, b.MountPoint)
+	}
 	s.Set, err = twins.Prepare(early, twins.Config{
-		Store: store, Taken: taken, Foreign: notCRIUs, CRIU: func() int { return t.worker.Pid() },
+		Binds: binds, Store: store, Taken: taken, Foreign: notCRIUs, CRIU: func() int { return t.worker.Pid() },
 		Allocate: func(extents []sharedmem.Extent) error { return t.fillShared(context.WithoutCancel(ctx), extents) },
 	})
 	if t.twins = s; err != nil {
@@ -96,6 +100,9 @@ func (t *Restorer) FollowMemory() {
 	}
 }
 
+// FreeInodes has twins let go of the files that the copy has removed.
+func (t *Restorer) FreeInodes() error { return t.twins.LetGo() }
+
 // CompareTwins tells why they cannot become the dump in dir. It changes nothing.
 func (t *Restorer) CompareTwins(dir string) error {
 	s := t.twins
@@ -118,14 +125,17 @@ func (t *Restorer) CompareTwins(dir string) error {
 	g.Go(func() error {
 		files, err := readMemoryFiles(dir, &s.files)
 		if err == nil {
-			s.writes, err = s.files.compare(files)
+			s.writes, err = s.files.compare(files, t.carry.Guest().IDBase())
 		}
 		if err != nil {
 			return err
 		}
-		return t.carry.Compare(dir, append(t.units(t.box), t.auditUnit(t.box)))
+		return t.carry.LoadLast(dir, append(t.units(t.box), t.auditUnit(t.box)))
 	})
 	if err := g.Wait(); err != nil {
+		return err
+	}
+	if err := t.carry.Compare(update.Makes); err != nil {
 		return err
 	}
 	s.update = update
@@ -162,13 +172,8 @@ func (t *Restorer) applyUpdate(ctx context.Context, dir string) error {
 		return err
 	}
 	err = s.update.Apply(ctx, images, twins.Hooks{
-		Filled: func() error {
-			for _, write := range s.writes {
-				if err := write(s.update); err != nil {
-					return err
-				}
-			}
-			return errors.Join(t.carry.CatchUp(carry.Network), t.carry.CatchUp(carry.Mounted))
+		Files: func() error {
+			return errors.Join(s.writes.apply(s.update), t.box.RefreshShared(ctx), t.carry.CatchUp(carry.Network), t.carry.CatchUp(carry.Mounted))
 		},
 		Restored: func() error { return t.carry.CatchUp(carry.Restored) },
 	})

@@ -110,7 +110,7 @@ func isLate(u carry.Unit) bool {
 	switch u.(type) {
 	case *audit.Unit, *mounts.Unit, *tasks.Settings, *sockets.Options, *descriptors.Owners, *descriptors.MemfdTimes, *descriptors.Epoll, *sockets.Queues,
 		*sockets.Errors, *tcp.Failed, *tcp.Unowned, *firewall.Unit, *firewall.Lists, *tcp.Lock, *ipc.SystemV, *lastpid.Unit, *files.Listings,
-		*files.ServiceDirs, *files.Unlinked, *files.UnnamedAttributes, *files.Tmpfs, *files.Times, *files.LinkWatches, *files.Inotify:
+		*files.Locks, *files.ServiceDirs, *files.Unlinked, *files.UnnamedAttributes, *files.Tmpfs, *files.Times, *files.LinkWatches, *files.Inotify:
 		return true
 	}
 	return false

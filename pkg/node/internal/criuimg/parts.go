@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
 )
 
 // DecodeWithout decodes the only entry of an image, and leaves out some fields, required ones too.
@@ -59,24 +60,55 @@ func Records[M proto.Message](raw []byte, entry M, size func(M) uint32) (all []R
 	return all, nil
 }
 
-// TakeNumber removes a numeric field that only our patches know from a message, and returns its value.
-func TakeNumber(m proto.Message, field protowire.Number) (value uint64, found bool) {
+// take removes a field that go-criu does not know from a message, and visits each of its encoded values.
+func take(m proto.Message, field protowire.Number, want protowire.Type, visit func(value []byte)) {
 	var rest []byte
 	for b := m.ProtoReflect().GetUnknown(); len(b) > 0; {
 		number, typ, size := protowire.ConsumeField(b) // the decoder has checked it
-		if _, _, tag := protowire.ConsumeTag(b); number == field && typ == protowire.VarintType {
-			value, _ = protowire.ConsumeVarint(b[tag:])
-			found = true
+		if _, _, tag := protowire.ConsumeTag(b); number == field && typ == want {
+			visit(b[tag:size])
 		} else {
 			rest = append(rest, b[:size]...)
 		}
 		b = b[size:]
 	}
 	m.ProtoReflect().SetUnknown(rest)
+}
+
+// TakeNumbers removes a numeric field that go-criu does not know from a message, and returns its values.
+func TakeNumbers(m proto.Message, field protowire.Number) (values []uint64) {
+	take(m, field, protowire.VarintType, func(b []byte) {
+		value, _ := protowire.ConsumeVarint(b)
+		values = append(values, value)
+	})
+	return values
+}
+
+// TakeNumber is TakeNumbers for a field that is not repeated.
+func TakeNumber(m proto.Message, field protowire.Number) (value uint64, found bool) {
+	for _, value = range TakeNumbers(m, field) {
+		found = true
+	}
 	return value, found
+}
+
+// TakeMessage is TakeNumber for a message, all of whose fields are unknown then. It returns an empty one for one that is absent or damaged.
+func TakeMessage(m proto.Message, field protowire.Number) proto.Message {
+	part := &emptypb.Empty{}
+	take(m, field, protowire.BytesType, func(b []byte) {
+		if content, _ := protowire.ConsumeBytes(b); proto.Unmarshal(content, part) != nil {
+			part.Reset()
+		}
+	})
+	return part
 }
 
 // AddNumber adds such a field.
 func AddNumber(m proto.Message, field protowire.Number, value uint64) {
 	m.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(m.ProtoReflect().GetUnknown(), field, protowire.VarintType), value))
+}
+
+// AddMessage puts back what TakeMessage has returned.
+func AddMessage(m proto.Message, field protowire.Number, part proto.Message) {
+	m.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(m.ProtoReflect().GetUnknown(), field, protowire.BytesType), part.ProtoReflect().GetUnknown()))
 }

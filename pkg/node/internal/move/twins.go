@@ -36,6 +36,14 @@ func (k twinKeeper) FollowMemory(a migrate.Attempt) {
 	}
 }
 
+func (k twinKeeper) FreeInodes(a migrate.Attempt) error {
+	defer k.e.copies.Lock(a.Container.CTID)()
+	if t, _ := k.e.target(a); t != nil && t.HasTwins() {
+		return t.FreeInodes()
+	}
+	return errNoTwins
+}
+
 func (k twinKeeper) CompareTwins(a migrate.Attempt, dir string) error {
 	defer k.e.copies.Lock(a.Container.CTID)()
 	if t, _ := k.e.target(a); t != nil && t.HasTwins() {

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/bits"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
 // The status of an area, as in criu/include/image.h.
@@ -31,11 +33,12 @@ const (
 	areaSystemV
 	_
 	areaVvar
-	_
+	areaRing
 	areaMemfd
 
 	ofFile     = areaPrivateFile | areaSharedFile
-	knownAreas = areaRegular | areaStack | areaVsyscall | areaVDSO | areaHeap | ofFile | areaSharedAnonymous | areaPrivateAnonymous | areaSystemV | areaVvar | areaMemfd
+	ofKernel   = areaVsyscall | areaVDSO | areaVvar
+	knownAreas = areaRegular | areaStack | ofKernel | areaHeap | ofFile | areaSharedAnonymous | areaPrivateAnonymous | areaSystemV | areaRing | areaMemfd
 )
 
 type area = vma.VmaEntry
@@ -74,7 +77,7 @@ func plain(a *area) bool {
 }
 
 // continues tells whether an area maps what a former one did at its beginning, whatever the protection.
-func (u *Update) continues(was, now *area) bool {
+func (u *Update) continues(in *dump, was, now *area) bool {
 	switch {
 	case was == nil, (was.GetStatus()^now.GetStatus())&^areaHeap != 0, was.GetFlags() != now.GetFlags(), was.GetMadv() != now.GetMadv(),
 		was.GetFdflags() != now.GetFdflags(), string(was.ProtoReflect().GetUnknown()) != string(now.ProtoReflect().GetUnknown()):
@@ -84,7 +87,7 @@ func (u *Update) continues(was, now *area) bool {
 	case now.GetEnd() > was.GetEnd(), now.GetPgoff()-was.GetPgoff() != now.GetStart()-was.GetStart():
 		return false
 	case now.GetStatus()&ofFile != 0:
-		return u.sameFile(uint32(was.GetShmid()), uint32(now.GetShmid())) == nil
+		return u.sameFile(in, uint32(was.GetShmid()), uint32(now.GetShmid())) == nil
 	}
 	return was.GetShmid() == now.GetShmid() && was.GetStart() == now.GetStart() && was.GetEnd() == now.GetEnd()
 }
@@ -95,49 +98,136 @@ const mostRefilled = 16 << 20 / memory.PageSize
 // span is addresses from start up to end.
 type span struct{ start, end uint64 }
 
-// compareMemory plans calls after which each area is one mapping, as after a restore: mremap refuses a range of several.
-func (u *Update) compareMemory(was, now *process) error {
-	if err := errors.Join(differ(layout(was.mm), layout(now.mm)), u.sameFile(was.mm.GetExeFileId(), now.mm.GetExeFileId())); err != nil {
+// areaChanges are the calls after which each area of a twin is one mapping, as after a restore: mremap refuses a range of several.
+type areaChanges struct {
+	gone           []span
+	calls, protect []areaCall // the latter follow the pages
+}
+
+type areaCall struct {
+	words []uint64
+	file  *opening // for mmap
+}
+
+func call(words ...uint64) areaCall { return areaCall{words: words} }
+
+func (a *areaChanges) none() bool { return len(a.gone)+len(a.calls) == 0 }
+
+func (u *Update) compareMemory(c *change) (err error) {
+	was, now := c.was, c.now
+	if err := errors.Join(differ(layout(was.mm), layout(now.mm)), u.compareRings(c)); err != nil {
 		return err
 	}
 	var stays []span
-	var calls [][]uint64
 	refilled := uint64(0)
 	for _, a := range now.mm.Vmas {
 		start, size, before := a.GetStart(), a.GetEnd()-a.GetStart(), was.areaAt(a.GetStart())
-		if !u.continues(before, a) {
-			if !plain(a) {
-				return fmt.Errorf("it has mapped %s at %#x", u.describeArea(a), start)
+		if !u.continues(was.dump, before, a) {
+			if err := u.planArea(c, a); err != nil {
+				return fmt.Errorf("it has mapped %s at %#x: %w", u.describeArea(a), start, err)
 			}
-			calls = append(calls, []uint64{unix.SYS_MMAP, start, size, uint64(a.GetProt()), uint64(a.GetFlags() | unix.MAP_FIXED_NOREPLACE), ^uint64(0), 0})
-			for advice := a.GetMadv(); advice != 0; advice &= advice - 1 {
-				calls = append(calls, []uint64{unix.SYS_MADVISE, start, size, uint64(bits.TrailingZeros64(advice))})
-			}
-			first, n := pagesOf(start, a.GetEnd())
-			for _, n := range within(was.pages, first, n) {
-				refilled += n
-			}
+			refilled += count(was.pages, a)
 			continue
 		}
 		end := min(a.GetEnd(), before.GetEnd())
 		if stays = append(stays, span{start, end}); before.GetProt() != a.GetProt() {
-			calls = append(calls, []uint64{unix.SYS_MPROTECT, start, end - start, uint64(a.GetProt())})
+			c.areas.calls = append(c.areas.calls, call(unix.SYS_MPROTECT, start, end-start, uint64(a.GetProt())))
 		}
 		if end < a.GetEnd() {
-			calls = append(calls, []uint64{unix.SYS_MREMAP, start, end - start, size, 0})
+			c.areas.calls = append(c.areas.calls, call(unix.SYS_MREMAP, start, end-start, size, 0))
 		}
 	}
 	if refilled > mostRefilled {
 		return errors.New("a large mapping has joined another")
 	}
-	gone, err := unmapped(was.mm.Vmas, stays)
-	if t := u.twins[was.pid]; len(gone)+len(calls) > 0 {
-		u.remap = append(u.remap, func() error { return u.changeAreas(t, gone, calls) })
+	if c.areas.gone, err = unmapped(was.mm.Vmas, stays); err == nil && (c.fresh() || len(c.areas.gone) > 0) && hasMemorySettings(now) {
+		err = errors.New("its mappings have changed, and some are sealed, named, or have a policy")
 	}
-	if bounds(was.mm) != bounds(now.mm) {
-		u.events = append(u.events, func(s *inject.Session) error { return setBounds(s, now) })
+	if c.fresh() || bounds(was.mm) != bounds(now.mm) || !slices.Equal(was.mm.MmSavedAuxv, now.mm.MmSavedAuxv) {
+		c.settings = append(c.settings, func(t *inject.Task) error { return setBounds(t, now.mm) })
+	}
+	if was.mm.GetDumpable() != now.mm.GetDumpable() {
+		c.finally = append(c.finally, func(t *inject.Task) error { return setDumpable(t, now) })
 	}
 	return err
+}
+
+// hasMemorySettings tells whether a process has any that a new mapping or a fork would lose.
+func hasMemorySettings(p *process) bool {
+	const lockFuture, keys, areas = 1, 2, 6 // fields of vz_memory_entry
+	settings := criuimg.TakeMessage(proto.CloneOf(p.threads[0].core.Tc), fieldMemory)
+	future, _ := criuimg.TakeNumber(settings, lockFuture)
+	allocated, _ := criuimg.TakeNumber(settings, keys)
+	return future|allocated&^1 != 0 || len(criuimg.TakeMessage(settings, areas).ProtoReflect().GetUnknown()) > 0
+}
+
+// count is how many pages of a set are in an area.
+func count(pages *memory.Pages, a *area) (sum uint64) {
+	first, n := pagesOf(a.GetStart(), a.GetEnd())
+	for _, n := range within(pages, first, n) {
+		sum += n
+	}
+	return sum
+}
+
+// planArea plans a new mapping.
+func (u *Update) planArea(c *change, a *area) error {
+	start, size, protection := a.GetStart(), a.GetEnd()-a.GetStart(), uint64(a.GetProt())
+	flags, status := a.GetFlags()&^(unix.MAP_NORESERVE|unix.MAP_DENYWRITE), a.GetStatus()&^(areaRegular|areaMemfd)
+	var file *opening
+	switch {
+	case plain(a):
+	case len(a.ProtoReflect().GetUnknown()) > 0:
+		return errors.New("it is of an unknown kind")
+	case status == areaSharedFile && u.mappedBefore(c.pid(), a):
+		return errors.New("it was mapped there before, and may keep a lock")
+	case status&^areaHeap == areaPrivateFile && flags == unix.MAP_PRIVATE, status == areaSharedFile && flags == unix.MAP_SHARED:
+		file = &opening{uint32(a.GetShmid()), int(a.GetFdflags())}
+		if err := u.planMapped(file.id, file.flags); err != nil {
+			return err
+		}
+	default:
+		return errors.New("no update maps that")
+	}
+	if protection&unix.PROT_WRITE == 0 && count(c.now.pages, a) > 0 {
+		c.areas.protect = append(c.areas.protect, call(unix.SYS_MPROTECT, start, size, protection))
+		protection |= unix.PROT_WRITE
+	}
+	mmap := areaCall{[]uint64{unix.SYS_MMAP, start, size, protection, uint64(a.GetFlags() | unix.MAP_FIXED_NOREPLACE), ^uint64(0), 0}, file}
+	if file != nil {
+		mmap.words[6] = a.GetPgoff()
+	}
+	c.areas.calls = append(c.areas.calls, mmap)
+	for advice := a.GetMadv(); advice != 0; advice &= advice - 1 {
+		c.areas.calls = append(c.areas.calls, call(unix.SYS_MADVISE, start, size, uint64(bits.TrailingZeros64(advice))))
+	}
+	return nil
+}
+
+// mappedBefore tells whether a twin was made with a shared mapping of a file of the same name in that place.
+func (u *Update) mappedBefore(pid int, a *area) bool {
+	t := u.twins[pid]
+	if t == nil || t.areaAt(a.GetStart()).GetStatus()&areaSharedFile == 0 {
+		return false
+	}
+	was, now := u.early.files[uint32(t.areaAt(a.GetStart()).GetShmid())], u.last.files[uint32(a.GetShmid())]
+	return was.GetReg().GetName() == now.GetReg().GetName() && was.GetMemfd().GetInodeId() == now.GetMemfd().GetInodeId()
+}
+
+// compareRings leaves a twin its rings for asynchronous I/O. All that are empty are alike.
+func (u *Update) compareRings(c *change) error {
+	const head, tail = 8, 12
+	for _, a := range c.now.mm.Vmas {
+		if a.GetStatus()&areaRing == 0 {
+			continue
+		}
+		now, was := u.stored(c.pid(), a.GetStart(), a.GetStart()+memory.PageSize), make([]byte, tail+4)
+		empty := func(ring []byte) bool { return [4]byte(ring[head:]) == [4]byte(ring[tail:]) }
+		if c.fresh() || c.twin.peek(a.GetStart(), was) != nil || [4]byte(was[4:]) != [4]byte(now[4:]) || !empty(was) || !empty(now) {
+			return errors.New("a ring for asynchronous I/O is new, or has events")
+		}
+	}
+	return nil
 }
 
 func (u *Update) describeArea(a *area) string {
@@ -159,53 +249,80 @@ func unmapped(areas []*area, stays []span) (gone []span, err error) {
 		if at < a.GetEnd() {
 			gone = append(gone, span{at, a.GetEnd()})
 		}
-		if len(gone) > before && a.GetStatus()&(areaVDSO|areaVvar|areaVsyscall|areaSystemV) != 0 {
-			return nil, fmt.Errorf("it has unmapped the vDSO or a System V segment at %#x", a.GetStart())
+		if len(gone) > before && a.GetStatus()&(ofKernel|areaSystemV|areaRing) != 0 {
+			return nil, fmt.Errorf("it has unmapped the vDSO, a ring or a System V segment at %#x", a.GetStart())
 		}
 	}
 	return gone, nil
 }
 
-// changeAreas unmaps, and makes calls. The kernel writes to a thread's area for restartable sequences, so it must not know of one that is away.
-func (u *Update) changeAreas(t *twin, gone []span, calls [][]uint64) error {
-	rseq := func(flags uint64) error {
-		for place, thread := range t.threads {
-			r := thread.core.GetThreadCore().GetRseqEntry()
-			at := r.GetRseqAbiPointer()
-			if !slices.ContainsFunc(gone, func(s span) bool { return s.start <= at && at < s.end }) {
-				continue
+// changeMemory gives a twin its program, its mappings and its pages.
+func (u *Update) changeMemory(c *change) error {
+	t, main, program := c.twin, u.thread(c.twin, c.pid()), opening{c.now.mm.GetExeFileId(), unix.O_PATH}
+	given := map[opening]int{}
+	if c.execs {
+		given[program] = -1
+	}
+	for _, call := range c.areas.calls {
+		if call.file != nil {
+			given[*call.file] = -1
+		}
+	}
+	err := u.give(c, given)
+	if c.execs && err == nil {
+		err = u.exec(c, given[program])
+	}
+	for _, thread := range c.was.threads {
+		if err == nil && c.now.thread(thread.id) != nil && c.registersAnew(thread.id) {
+			err = u.thread(t, thread.id).register(thread.core.ThreadCore.RseqEntry, false)
+		}
+	}
+	do := func(calls ...areaCall) {
+		for _, call := range calls {
+			if call.file != nil {
+				call.words[5] = uint64(given[*call.file])
 			}
-			if err := u.thread(t, place).do(unix.SYS_RSEQ, at, uint64(r.GetRseqAbiSize()), flags, uint64(r.GetSignature())); err != nil {
+			if err == nil {
+				err = main.do(uintptr(call.words[0]), call.words[1:]...)
+			}
+		}
+	}
+	for _, s := range c.areas.gone {
+		do(call(unix.SYS_MUNMAP, s.start, s.end-s.start))
+		forget(t.memory.has, s.start, s.end)
+	}
+	do(c.areas.calls...)
+	for _, fd := range given {
+		do(call(unix.SYS_CLOSE, uint64(fd)))
+	}
+	if err == nil {
+		err = u.completePages(c)
+	}
+	do(c.areas.protect...)
+	return err
+}
+
+// give fills in the descriptors under which a twin has files for now.
+func (u *Update) give(c *change, files map[opening]int) error {
+	if len(files) == 0 {
+		return nil
+	}
+	return u.run([]*change{c}, func(_ *change, t *inject.Task) (err error) {
+		for file := range files {
+			if files[file], err = t.Give(u.mapped[file]); err != nil {
 				return err
 			}
 		}
 		return nil
-	}
-	const register, unregister = 0, 1
-	if err := rseq(unregister); err != nil {
-		return err
-	}
-	main := u.thread(t, 0)
-	for _, s := range gone {
-		if err := main.do(unix.SYS_MUNMAP, s.start, s.end-s.start); err != nil {
-			return err
-		}
-		t.memory.forget(pagesOf(s.start, s.end))
-	}
-	for _, c := range calls {
-		if err := main.do(uintptr(c[0]), c[1:]...); err != nil {
-			return err
-		}
-	}
-	return rseq(register)
+	})
 }
 
 // layout is what an update does not set.
 func layout(m *mm.MmEntry) proto.Message {
-	const lastBound, program, areas = 11, 12, 14 // fields
+	const dumpable = 15 // the last field that it does
 	rest := m.ProtoReflect().New()
 	for f, v := range m.ProtoReflect().Range {
-		if n := f.Number(); n > lastBound && n != program && n != areas {
+		if f.Number() > dumpable {
 			rest.Set(f, v)
 		}
 	}
@@ -221,15 +338,17 @@ func bounds(m *mm.MmEntry) [11]uint64 {
 	}
 }
 
-func setBounds(s *inject.Session, p *process) error {
-	task, err := s.Task(p.pid)
-	if err != nil {
-		return err
+func setBounds(t *inject.Task, m *mm.MmEntry) error {
+	vector, err := binary.Append(nil, binary.NativeEndian, m.MmSavedAuxv)
+	if err != nil || len(vector) == 0 {
+		return errors.Join(err, errors.New("it has no auxiliary vector"))
 	}
-	request := inject.Bytes(&struct {
-		bounds        [11]uint64
-		vector        uint64
-		size, program int32
-	}{bounds: bounds(p.mm), program: -1})
-	return task.Do(unix.SYS_PRCTL, unix.PR_SET_MM, unix.PR_SET_MM_MAP, request, len(request), 0)
+	return t.WithCopy(vector, func(at int) error {
+		request := inject.Bytes(&struct {
+			bounds        [11]uint64
+			vector        uint64
+			size, program int32
+		}{bounds(m), uint64(at), int32(len(vector)), -1})
+		return t.Do(unix.SYS_PRCTL, unix.PR_SET_MM, unix.PR_SET_MM_MAP, request, len(request), 0)
+	})
 }

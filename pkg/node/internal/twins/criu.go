@@ -23,8 +23,10 @@ const (
 	orderOpen
 	orderSettle
 	orderResume
+	orderBirth
+	orderEnd
 
-	socketName = "twins.socket"
+	ordersName = "twins.socket"
 )
 
 // ErrOrder says that CRIU has ended, or is about to.
@@ -65,22 +67,43 @@ type tracee struct {
 	tid int // on this host
 }
 
+// call gives an order that has it make a system call.
+func (t tracee) call(what int32, id int, number uintptr, args []uint64) (int64, error) {
+	if t.of.syscall == 0 {
+		if err := t.of.findInstruction(t.of.vdso().GetStart()); err != nil {
+			return 0, err
+		}
+	}
+	words := [8]uint64{0: t.of.syscall, 1: uint64(number), 7: uint64(id)}
+	copy(words[2:], args)
+	return t.order(what, t.tid, nil, words[:]...)
+}
+
 // Call has it make a system call.
 func (t tracee) Call(number uintptr, args ...uintptr) (uintptr, error) {
-	at, err := t.of.instruction()
-	if err != nil {
-		return 0, err
+	words := make([]uint64, len(args))
+	for i, arg := range args {
+		words[i] = uint64(arg)
 	}
-	words := []uint64{at, uint64(number)}
-	for _, arg := range args {
-		words = append(words, uint64(arg))
-	}
+	t.of.disturbed = t.of.disturbed || number == unix.SYS_SETRESUID || number == unix.SYS_SETRESGID
 	const lastErrno = 4095
-	result, err := t.order(orderCall, t.tid, nil, words...)
+	result, err := t.call(orderCall, 0, number, words)
 	if result < 0 && result >= -lastErrno {
 		return 0, unix.Errno(-result)
 	}
 	return uintptr(result), err
+}
+
+// clone has it make a process or a thread with an id, and returns that on this host.
+func (t tracee) clone(id int, flags uint64) (int, error) {
+	host, err := t.call(orderBirth, id, unix.SYS_CLONE, []uint64{flags | unix.CLONE_PTRACE})
+	return int(host), err
+}
+
+// end has it make a call that ends it.
+func (t tracee) end(id int, number uintptr, args ...uint64) error {
+	_, err := t.call(orderEnd, id, number, args)
+	return err
 }
 
 // Detach leaves it to CRIU.
@@ -97,18 +120,14 @@ func (t tracee) do(number uintptr, args ...uint64) error {
 	return nil
 }
 
-// instruction finds a syscall instruction in the vDSO, which no update touches.
-func (t *twin) instruction() (uint64, error) {
-	if t.syscall != 0 {
-		return t.syscall, nil
-	}
-	vdso := t.vdso()
-	code := make([]byte, vdso.GetEnd()-vdso.GetStart())
-	_, err := unix.ProcessVMReadv(t.hosts[0], []unix.Iovec{{Base: &code[0], Len: uint64(len(code))}}, []unix.RemoteIovec{{Base: uintptr(vdso.GetStart()), Len: len(code)}}, 0)
+// findInstruction finds a syscall instruction in the vDSO, which begins at start.
+func (t *twin) findInstruction(start uint64) error {
+	code := make([]byte, t.vdso().GetEnd()-t.vdso().GetStart())
+	err := t.peek(start, code)
 	at := bytes.Index(code, []byte{0x0f, 0x05})
 	if err != nil || at < 0 {
-		return 0, fmt.Errorf("no system call in the vDSO of %s: %v", t.name(), err)
+		return fmt.Errorf("no system call in the vDSO of %s: %v", t.name(), err)
 	}
-	t.syscall = vdso.GetStart() + uint64(at)
-	return t.syscall, nil
+	t.syscall = start + uint64(at)
+	return nil
 }

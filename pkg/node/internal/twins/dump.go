@@ -13,12 +13,14 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fs"
 	ghost_file "github.com/checkpoint-restore/go-criu/v7/crit/images/ghost-file"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/memfd"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/mm"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
 	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/seccomp"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/tty"
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
@@ -33,7 +35,9 @@ type dump struct {
 	tree      []*pstree.PstreeEntry
 	processes map[int]*process // those that have images here
 	files     map[uint32]*fdinfo.FileEntry
+	byInode   map[uint32]uint32                    // see unixSocket
 	remaps    map[uint32]*remap.RemapFilePathEntry // by file
+	memfds    map[uint64]*memfd.MemfdInodeEntry
 	filters   []*seccomp.SeccompFilter
 	clocks    map[string]*timens.TimensEntry // by image
 	segments  map[uint64]*memory.Pages
@@ -42,6 +46,7 @@ type dump struct {
 
 type process struct {
 	pid     int
+	dump    *dump    // which has the files that mm names
 	threads []thread // the first is the main one
 
 	// Not of a zombie:
@@ -59,8 +64,9 @@ type thread struct {
 
 // States of a process, as in compel/include/uapi/task-state.h.
 const (
-	alive  = 1
-	zombie = 2
+	alive   = 1
+	zombie  = 2
+	stopped = 3
 )
 
 func (p *process) state() uint32 { return p.threads[0].core.GetTc().GetTaskState() }
@@ -78,6 +84,7 @@ func readDump(dir string, skip func(pid int) bool, foreign func(name string) boo
 	d := &dump{
 		dir: dir, processes: map[int]*process{}, files: map[uint32]*fdinfo.FileEntry{}, remaps: map[uint32]*remap.RemapFilePathEntry{},
 		clocks: map[string]*timens.TimensEntry{}, segments: map[uint64]*memory.Pages{}, rest: map[string][]byte{},
+		memfds: map[uint64]*memfd.MemfdInodeEntry{},
 	}
 	names, err := quick.Names(dir)
 	if err != nil {
@@ -88,6 +95,7 @@ func readDump(dir string, skip func(pid int) bool, foreign func(name string) boo
 			return nil, err
 		}
 	}
+	d.renumberMemfds()
 	type result struct {
 		*process
 		err error
@@ -100,6 +108,20 @@ func readDump(dir string, skip func(pid int) bool, foreign func(name string) boo
 		d.processes[r.pid] = r.process
 	}
 	return d, nil
+}
+
+// renumberMemfds gives each the number of its memory, which is the same in all dumps.
+func (d *dump) renumberMemfds() {
+	for _, f := range d.files {
+		if f.Memfd != nil {
+			f.Memfd.InodeId = new(d.memfds[uint64(f.Memfd.GetInodeId())].GetShmid())
+		}
+	}
+	counted := d.memfds
+	d.memfds = map[uint64]*memfd.MemfdInodeEntry{}
+	for _, m := range counted {
+		d.memfds[uint64(m.GetShmid())], m.InodeId = m, nil
+	}
 }
 
 // kindOf is the name of an image without its number.
@@ -138,6 +160,12 @@ func (d *dump) readShared(name string) (err error) {
 		all, err = entries(d, name, &remap.RemapFilePathEntry{})
 		for _, r := range all {
 			d.remaps[r.GetOrigId()] = r
+		}
+	case "memfd":
+		var all []*memfd.MemfdInodeEntry
+		all, err = entries(d, name, &memfd.MemfdInodeEntry{})
+		for _, m := range all {
+			d.memfds[m.GetInodeId()] = m
 		}
 	case "seccomp":
 		var all []*seccomp.SeccompEntry
@@ -214,7 +242,7 @@ func (d *dump) readPages(name string) (*memory.Pages, error) {
 func image(kind string, number int) string { return kind + "-" + strconv.Itoa(number) + ".img" }
 
 func (d *dump) readProcess(e *pstree.PstreeEntry) (p *process, err error) {
-	p = &process{pid: int(e.GetPid())}
+	p = &process{pid: int(e.GetPid()), dump: d}
 	if e.Threads[0] != e.GetPid() {
 		return nil, fmt.Errorf("process %d has no main thread", p.pid)
 	}
@@ -224,6 +252,10 @@ func (d *dump) readProcess(e *pstree.PstreeEntry) (p *process, err error) {
 			return nil, err
 		}
 		p.threads = append(p.threads, t)
+		main, own := p.threads[0].core.ThreadCore, t.core.ThreadCore // CRIU names a filter that all threads have only for the first
+		if at := int(main.GetSeccompFilter()); own != nil && own.SeccompMode == nil && at < len(d.filters) && d.filters[at].GetFlags()&unix.SECCOMP_FILTER_FLAG_TSYNC != 0 {
+			own.SeccompMode, own.SeccompFilter = main.SeccompMode, main.SeccompFilter
+		}
 	}
 	if p.state() == zombie {
 		return p, nil
@@ -243,7 +275,7 @@ func (d *dump) readProcess(e *pstree.PstreeEntry) (p *process, err error) {
 		return nil, err
 	}
 	for _, a := range p.mm.Vmas {
-		if a.GetStatus()&(areaVDSO|areaVvar) != 0 {
+		if a.GetStatus()&(areaVDSO|areaVvar|areaRing) != 0 {
 			p.pages.Remove(pagesOf(a.GetStart(), a.GetEnd()))
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/eventpoll"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
 	file_lock "github.com/checkpoint-restore/go-criu/v7/crit/images/file-lock"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/mm"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -31,11 +32,27 @@ const (
 	fieldRobustFirst  protowire.Number = 1002 // of thread_core_entry, and the next two
 	fieldRobustOffset protowire.Number = 1003
 	fieldRobustLast   protowire.Number = 1004
+	fieldCPUTimers    protowire.Number = 1000 // of thread_core_entry
+	fieldMemory       protowire.Number = 1000 // of task_core_entry, and the next two
+	fieldZombieUIDs   protowire.Number = 1005
+	fieldZombieGIDs   protowire.Number = 1006
+	fieldNetlinkType  protowire.Number = 1000 // of netlink_sk_entry
 )
 
+// Fields of CRIU's that go-criu lacks.
+const (
+	fieldMembarrier      protowire.Number = 22 // of task_core_entry
+	fieldNoNewPrivileges protowire.Number = 18 // of creds_entry, and the next
+	fieldAmbient         protowire.Number = 19
+	fieldPidfd           protowire.Number = 22 // of file_entry
+	fieldMemfdMode       protowire.Number = 9  // of memfd_inode_entry
+)
+
+const lockImage = "filelocks.img"
+
 // unfit tells why twins cannot be made from a dump, or become it.
-func (d *dump) unfit() error {
-	if raw := d.rest["filelocks.img"]; raw != nil {
+func (d *dump) unfit(mounts mountTables) error {
+	if raw := d.rest[lockImage]; raw != nil {
 		const lease = 8
 		locks, err := criuimg.Decode(raw, &file_lock.FileLockEntry{})
 		if err != nil {
@@ -43,6 +60,12 @@ func (d *dump) unfit() error {
 		}
 		if slices.ContainsFunc(locks, func(l *file_lock.FileLockEntry) bool { return l.GetFlag()&lease != 0 }) {
 			return errors.New("a lease would hold up the copy of its file")
+		}
+	}
+	for id, f := range d.files {
+		socket := f.GetUsk().GetMntId()
+		if mounts.bound[socket] && len(f.GetUsk().GetName()) > 0 || d.onBind(mounts, id) && d.remaps[id] != nil || f.Fifo != nil && d.onBind(mounts, f.Fifo.GetRegfId()) {
+			return errors.New("they would make or open a socket, a FIFO or a deleted file in a bind mount")
 		}
 	}
 	type object struct{ kind, id uint32 }
@@ -58,23 +81,27 @@ func (d *dump) unfit() error {
 			}
 			used[object{uint32(kind), id}] = true
 		}
-		if why := p.unfit(); why != "" {
+		if why := p.unfit(mounts); why != "" {
 			return fmt.Errorf("%s %s", p.name(), why)
 		}
 	}
 	return nil
 }
 
-func (p *process) unfit() string {
-	switch {
-	case len(p.mm.Aios) > 0:
-		return "has a ring for asynchronous I/O"
-	case p.vdso() == nil:
+func (d *dump) onBind(mounts mountTables, id uint32) bool {
+	return mounts.bound[d.files[id].GetReg().GetMntId()]
+}
+
+func (p *process) unfit(mounts mountTables) string {
+	if p.vdso() == nil {
 		return "has no vDSO"
 	}
 	for _, a := range p.mm.Vmas {
 		if a.GetStatus()&^knownAreas != 0 {
 			return "maps a socket, a device or a shadow stack"
+		}
+		if a.GetStatus()&areaPrivateFile != 0 && p.dump.onBind(mounts, uint32(a.GetShmid())) {
+			return "has a private mapping of a file in a bind mount"
 		}
 	}
 	for _, t := range p.threads {
@@ -88,22 +115,46 @@ func (p *process) unfit() string {
 	return ""
 }
 
-// isConnection tells whether a file is one that twins get only at the end.
 func isConnection(f *fdinfo.FileEntry) bool {
 	return f.GetIsk().GetProto() == unix.IPPROTO_TCP && f.GetIsk().GetDstPort() != 0
 }
 
-// calm replaces images by those of twins: without TCP connections, running timers and pending signals. The decoded dump stays as it came.
-// taken is this host's CLOCK_MONOTONIC when its clocks were read.
-func (d *dump) calm(taken time.Duration) error {
+// withheld tells whether a file of the early dump is one that twins get only at the end.
+func (s *Set) withheld(id uint32) bool {
+	return isConnection(s.early.files[id]) || s.early.onBind(s.mounts, id)
+}
+
+func (s *Set) withheldArea(a *area) bool {
+	return a.GetStatus()&areaSharedFile != 0 && s.withheld(uint32(a.GetShmid()))
+}
+
+// given is a process of the early dump without those.
+func (s *Set) given(p *process) *process {
+	q := *p
+	q.fds = maps.Clone(p.fds)
+	maps.DeleteFunc(q.fds, func(_ int, f *fdinfo.FdinfoEntry) bool { return s.withheld(f.GetId()) })
+	if slices.ContainsFunc(p.mm.Vmas, s.withheldArea) {
+		q.mm = proto.CloneOf(p.mm)
+		q.mm.Vmas = slices.DeleteFunc(q.mm.Vmas, s.withheldArea)
+	}
+	return &q
+}
+
+// calm replaces images by those of twins: without what is withheld, locks, running timers and pending signals. The decoded dump stays as it
+// came. taken is this host's CLOCK_MONOTONIC when its clocks were read.
+func (s *Set) calm(taken time.Duration) error {
+	d := s.early
 	for name := range d.clocks {
 		if err := edit(d, name, &timens.TimensEntry{}, func(e *timens.TimensEntry) bool { criuimg.AddNumber(e, fieldTaken, uint64(taken)); return true }); err != nil {
 			return err
 		}
 	}
+	if err := edit(d, lockImage, &file_lock.FileLockEntry{}, func(*file_lock.FileLockEntry) bool { return false }); err != nil {
+		return err
+	}
 	holders := map[uint32]*process{}
 	for _, p := range d.processes {
-		if err := d.calmProcess(p); err != nil {
+		if err := s.calmProcess(p); err != nil {
 			return err
 		}
 		for _, f := range p.fds {
@@ -115,28 +166,29 @@ func (d *dump) calm(taken time.Duration) error {
 			disarm(f.Tfd)
 		}
 		if p := holders[f.GetId()]; f.Epfd != nil && p != nil {
-			f.Epfd.Tfd = slices.DeleteFunc(f.Epfd.Tfd, func(e *eventpoll.EventpollTfdEntry) bool { return isConnection(d.files[p.watched(e)]) })
+			f.Epfd.Tfd = slices.DeleteFunc(f.Epfd.Tfd, func(e *eventpoll.EventpollTfdEntry) bool { return s.withheld(p.watched(e)) })
 		}
 		return !isConnection(f)
 	})
 }
 
-func (d *dump) calmProcess(p *process) error {
+func (s *Set) calmProcess(p *process) (err error) {
 	for _, t := range p.threads {
-		if !hasEvents(t.core) {
-			continue
-		}
-		if err := edit(d, image("core", t.id), &criu_core.CoreEntry{}, func(c *criu_core.CoreEntry) bool { dropEvents(c); return true }); err != nil {
-			return err
+		if hasEvents(t.core) {
+			err = errors.Join(err, edit(s.early, image("core", t.id), &criu_core.CoreEntry{}, func(c *criu_core.CoreEntry) bool { dropEvents(c); return true }))
 		}
 	}
-	stays := func(f *fdinfo.FdinfoEntry) bool { return !isConnection(d.files[f.GetId()]) }
-	for _, f := range p.fds {
-		if !stays(f) {
-			return edit(d, image("fdinfo", int(p.ids.GetFilesId())), &fdinfo.FdinfoEntry{}, stays)
-		}
+	if p.state() == zombie {
+		return err
 	}
-	return nil
+	given := s.given(p)
+	if len(given.fds) < len(p.fds) {
+		err = errors.Join(err, edit(s.early, image("fdinfo", int(p.ids.GetFilesId())), &fdinfo.FdinfoEntry{}, func(f *fdinfo.FdinfoEntry) bool { return !s.withheld(f.GetId()) }))
+	}
+	if given.mm != p.mm {
+		err = errors.Join(err, edit(s.early, image("mm", p.pid), &mm.MmEntry{}, func(m *mm.MmEntry) bool { m.Vmas = given.mm.Vmas; return true }))
+	}
+	return err
 }
 
 // edit replaces an image by one with the entries that keep has changed and returned true for.

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -62,38 +63,64 @@ func times(isec, isub, vsec, vsub uint64) []byte {
 	return inject.Bytes(&[4]uint64{isec, isub, vsec, vsub})
 }
 
-func (u *Update) planEvents(was, now *process) {
-	if !slices.ContainsFunc(now.threads, func(t thread) bool { return hasEvents(t.core) }) {
-		return
+func (u *Update) raiseEvents(c *change, task *inject.Task) (err error) {
+	main := c.now.threads[0].core
+	for _, pending := range main.GetTc().GetSignalsS().GetSignals() {
+		err = errors.Join(err, task.Do(unix.SYS_RT_SIGQUEUEINFO, c.pid(), signalOf(pending), pending.Siginfo))
 	}
-	u.events = append(u.events, func(s *inject.Session) error {
-		task, err := s.Task(now.pid)
-		if err != nil {
-			return err
+	for _, t := range c.now.threads {
+		for _, pending := range t.core.GetThreadCore().GetSignalsP().GetSignals() { // only the thread itself may name any sender
+			err = errors.Join(err, task.Thread(u.thread(c.twin, t.id)).Do(unix.SYS_RT_TGSIGQUEUEINFO, c.pid(), t.id, signalOf(pending), pending.Siginfo))
 		}
-		main := now.threads[0].core
-		for _, pending := range main.GetTc().GetSignalsS().GetSignals() {
-			err = errors.Join(err, task.Do(unix.SYS_RT_SIGQUEUEINFO, now.pid, signalOf(pending), pending.Siginfo))
+	}
+	for which, t := range intervalTimers(main) {
+		if intervalRuns(t) {
+			err = errors.Join(err, task.Do(unix.SYS_SETITIMER, which, times(t.GetIsec(), t.GetIusec(), t.GetVsec(), t.GetVusec()), 0))
 		}
-		for place, t := range now.threads {
-			for _, pending := range t.core.GetThreadCore().GetSignalsP().GetSignals() { // only the thread itself may name any sender
-				err = errors.Join(err, task.WithCopy(pending.Siginfo, func(at int) error {
-					return u.thread(u.twins[was.pid], place).do(unix.SYS_RT_TGSIGQUEUEINFO, uint64(now.pid), uint64(t.id), uint64(signalOf(pending)), uint64(at))
-				}))
+	}
+	for _, t := range main.GetTc().GetTimers().GetPosix() {
+		if posixRuns(t) {
+			err = errors.Join(err, task.Do(unix.SYS_TIMER_SETTIME, int(t.GetItId()), 0, times(t.GetIsec(), t.GetInsec(), t.GetVsec(), t.GetVnsec()), 0))
+		}
+	}
+	return err
+}
+
+// causedSignals are those that the update may have sent, by process: for the end of a child, and for files that have an owner.
+func (u *Update) causedSignals() map[int]uint64 {
+	bit := func(signal unix.Signal) uint64 { return 1 << (signal - 1) }
+	caused := map[int]uint64{}
+	for _, pid := range u.bereaved() {
+		caused[pid] = bit(unix.SIGCHLD)
+	}
+	for _, f := range u.early.files {
+		owner := ownerOf(f)
+		if owner.GetPid() == 0 {
+			continue
+		}
+		for _, c := range u.changes {
+			if c.entry.GetPgid() == owner.GetPid() || slices.Contains(c.entry.Threads, owner.GetPid()) {
+				caused[c.pid()] |= bit(unix.SIGIO) | bit(unix.SIGURG) | bit(cmp.Or(unix.Signal(owner.GetSignum()), unix.SIGIO))
 			}
 		}
-		for which, t := range intervalTimers(main) {
-			if intervalRuns(t) {
-				err = errors.Join(err, task.Do(unix.SYS_SETITIMER, which, times(t.GetIsec(), t.GetIusec(), t.GetVsec(), t.GetVusec()), 0))
+	}
+	return caused
+}
+
+// takeSignals takes a set of them from all threads.
+func (u *Update) takeSignals(c *change, task *inject.Task, set uint64) error {
+	for _, t := range c.now.threads {
+		for set != 0 {
+			err := task.Thread(u.thread(c.twin, t.id)).Do(unix.SYS_RT_SIGTIMEDWAIT, inject.Bytes(&set), 0, make([]byte, 16), 8)
+			if errors.Is(err, unix.EAGAIN) {
+				break
+			}
+			if err != nil {
+				return err
 			}
 		}
-		for _, t := range main.GetTc().GetTimers().GetPosix() {
-			if posixRuns(t) {
-				err = errors.Join(err, task.Do(unix.SYS_TIMER_SETTIME, int(t.GetItId()), 0, times(t.GetIsec(), t.GetInsec(), t.GetVsec(), t.GetVnsec()), 0))
-			}
-		}
-		return err
-	})
+	}
+	return nil
 }
 
 // signalOf returns 0, which queues nothing, for a damaged entry.
@@ -102,20 +129,6 @@ func signalOf(pending *siginfo.SiginfoEntry) int {
 		return 0
 	}
 	return int(binary.NativeEndian.Uint32(pending.Siginfo))
-}
-
-func (u *Update) raiseEvents() error {
-	if len(u.events) == 0 {
-		return nil
-	}
-	return inject.Run(u.guest, func(s *inject.Session) error {
-		for _, raise := range u.events {
-			if err := raise(s); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
 }
 
 func disarm(t *timerfd.TimerfdEntry) {

@@ -6,42 +6,107 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
-	"slices"
 	"strings"
 	"unsafe"
 
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
-	pipe_data "github.com/checkpoint-restore/go-criu/v7/crit/images/pipe-data"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/fown"
 	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
-	sk_packet "github.com/checkpoint-restore/go-criu/v7/crit/images/sk-packet"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
+// Each open file of the last dump is either *paired* with one that the twins have, or made anew. Then it gets the same changes: a new file
+// is one that differs from a blank.
+
+// fileChanges is the part of an [Update] for open files.
+type fileChanges struct {
+	pairs     pairs
+	unfit     map[uint32]error        // why a file of the last dump is not the one that was in its place
+	edits     map[uint32][]fileChange // of the files of the last dump
+	named     map[naming]error        // the results of sameFile
+	explained map[uint32]bool         // the files of the last dump that have no descriptor
+	written   map[uint64]bool         // see openMemfd
+	instances map[uint32]instance
+
+	// The agent's descriptors. They are -1 until they are opened.
+	own    map[uint32]int // by the id in the early dump
+	made   map[uint32]int // by that in the last
+	others map[uint32]int // the other ends of new pipes and connections, by the same
+	mapped map[opening]int
+	memfds map[uint64]int // new ones, by inode
+
+	unwatches []func() error
+	makers    []func(*opener) error
+	sockets   []uint32 // those that CRIU makes
+	contents  []func() error
+}
+
+type fileChange func(fd int) error
+
 // pairs says which open file of the early dump each of the last dump is. Their ids differ.
 type pairs struct {
-	early, last map[uint32]uint32    // each by the other's id
-	holder      map[uint32]carry.Ref // a descriptor that stays, by the id in the last dump
-	named       map[[2]uint32]error  // the results of sameFile
+	early, last map[uint32]uint32 // each by the other's id
 }
 
-func newPairs() pairs {
-	return pairs{map[uint32]uint32{}, map[uint32]uint32{}, map[uint32]carry.Ref{}, map[[2]uint32]error{}}
+type naming struct {
+	in       *dump
+	was, now uint32
 }
 
-// pair returns false if either is another already.
-func (p pairs) pair(was, now uint32) bool {
-	a, hasEarly := p.early[now]
-	if _, hasLast := p.last[was]; hasEarly || hasLast {
+func newFileChanges() fileChanges {
+	return fileChanges{
+		pairs: pairs{map[uint32]uint32{}, map[uint32]uint32{}}, unfit: map[uint32]error{}, edits: map[uint32][]fileChange{}, named: map[naming]error{},
+		explained: map[uint32]bool{}, written: map[uint64]bool{}, memfds: map[uint64]int{}, instances: map[uint32]instance{},
+		own: map[uint32]int{}, made: map[uint32]int{}, others: map[uint32]int{}, mapped: map[opening]int{},
+	}
+}
+
+func closeAll[K comparable](fds map[K]int) {
+	for _, fd := range fds {
+		unix.Close(fd)
+	}
+	clear(fds)
+}
+
+func (f *fileChanges) closeFiles() {
+	closeAll(f.own)
+	closeAll(f.made)
+	closeAll(f.others)
+	closeAll(f.mapped)
+	closeAll(f.memfds)
+}
+
+// pair returns false if either is another already, or no update makes one the other.
+func (u *Update) pair(was, now uint32) bool {
+	a, hasEarly := u.pairs.early[now]
+	if _, hasLast := u.pairs.last[was]; hasEarly || hasLast {
 		return hasEarly && a == was
 	}
-	p.early[now], p.last[was] = was, now
+	var err error
+	switch {
+	case u.last.files[now] == nil && was == now: // the dump has one of those that are alike, and that only sleepers hold
+		err = u.stale[was]
+	case u.stale[was] != nil && u.early.files[was].GetIfy() == nil:
+		err = u.stale[was]
+	default:
+		var a, b *fdinfo.FileEntry
+		if a, b, err = u.comparable(u.early, was, now); err == nil {
+			var changes []fileChange
+			if changes, err = u.compareFile(a, b, was, now); err == nil && len(changes) > 0 {
+				u.edits[now] = changes
+			}
+		}
+	}
+	if err != nil {
+		u.unfit[now] = err
+		return false
+	}
+	u.pairs.early[now], u.pairs.last[was] = was, now
 	return true
 }
 
@@ -53,119 +118,178 @@ func describe(f *fdinfo.FileEntry) string {
 	return "a file of the kind " + strings.ToLower(f.GetType().String())
 }
 
-// details returns the part of an entry that is for its kind; nil if this program does not know that.
-func details(f *fdinfo.FileEntry) (part protoreflect.Message) {
-	for field, v := range f.ProtoReflect().Range {
-		if field.Message() != nil {
+// field finds one in the part of an entry that is for its kind. It is nil if that has none, or this program does not know the kind.
+func field(f *fdinfo.FileEntry, name protoreflect.Name) (part protoreflect.Message, d protoreflect.FieldDescriptor) {
+	for of, v := range f.ProtoReflect().Range {
+		if of.Message() != nil {
 			part = v.Message()
+			d = part.Descriptor().Fields().ByName(name)
 		}
 	}
-	return part
+	return part, d
 }
 
-// take clears a numeric field of those details, and returns its value.
+// take clears a numeric field of that part, and returns its value.
 func take(f *fdinfo.FileEntry, name protoreflect.Name) (value uint64) {
-	if part := details(f); part != nil {
-		if field := part.Descriptor().Fields().ByName(name); field != nil {
-			value = part.Get(field).Uint()
-			part.Clear(field)
-		}
+	if part, d := field(f, name); d != nil {
+		value = part.Get(d).Uint()
+		part.Clear(d)
 	}
 	return value
 }
 
-// comparable returns copies of two entries without their ids and sizes.
-func (u *Update) comparable(was, now uint32) (a, b *fdinfo.FileEntry, err error) {
-	if a, b = proto.CloneOf(u.early.files[was]), proto.CloneOf(u.last.files[now]); a == nil || b == nil {
-		return nil, nil, errors.New("the images lack a file")
+func ownerOf(f *fdinfo.FileEntry) *fown.FownEntry {
+	if part, d := field(f, "fown"); d != nil {
+		return part.Get(d).Message().Interface().(*fown.FownEntry)
 	}
-	for _, f := range []*fdinfo.FileEntry{a, b} {
-		f.Id = nil
-		take(f, "id")
-		take(f, "size")
-	}
-	x, y := u.early.remaps[was], u.last.remaps[now]
-	if (x == nil) != (y == nil) || x != nil && (x.GetRemapType() == remap.RemapType_LINKED || x.GetRemapType() != y.GetRemapType() || x.GetRemapId() != y.GetRemapId()) {
-		err = errors.New("it was deleted")
-	}
-	return a, b, err
+	return nil
 }
 
-// sameFile compares files that are mapped, or named by another entry.
-func (u *Update) sameFile(was, now uint32) error {
-	err, known := u.pairs.named[[2]uint32{was, now}]
+// anonymous is a copy of an entry without its id and size.
+func anonymous(f *fdinfo.FileEntry) *fdinfo.FileEntry {
+	f = proto.CloneOf(f)
+	f.Id = nil
+	take(f, "id")
+	take(f, "size")
+	if f.GetType() == typePidfd {
+		inner := criuimg.TakeMessage(f, fieldPidfd)
+		criuimg.TakeNumber(inner, pidfdID)
+		criuimg.AddMessage(f, fieldPidfd, inner)
+	}
+	return f
+}
+
+// comparable returns such copies of an entry of a dump, and of one of the last.
+func (u *Update) comparable(in *dump, was, now uint32) (a, b *fdinfo.FileEntry, err error) {
+	if in.files[was] == nil || u.last.files[now] == nil {
+		return nil, nil, errors.New("the images lack a file")
+	}
+	x, y := in.remaps[was], u.last.remaps[now]
+	same := func() bool {
+		if x.GetRemapType() == remap.RemapType_GHOST {
+			return bytes.Equal(in.rest[fmt.Sprintf("ghost-file-%x.img", x.GetRemapId())], u.last.rest[fmt.Sprintf("ghost-file-%x.img", y.GetRemapId())])
+		}
+		return x.GetRemapType() != remap.RemapType_LINKED && x.GetRemapId() == y.GetRemapId()
+	}
+	if (x == nil) != (y == nil) || x != nil && (x.GetRemapType() != y.GetRemapType() || !same()) {
+		err = errors.New("it is deleted, and was not or has changed")
+	}
+	return anonymous(in.files[was]), anonymous(u.last.files[now]), err
+}
+
+// sameFile compares files that are mapped, or named by another entry. The first is of either dump.
+func (u *Update) sameFile(in *dump, was, now uint32) error {
+	err, known := u.named[naming{in, was, now}]
 	if known {
 		return err
 	}
-	a, b, err := u.comparable(was, now)
+	a, b, err := u.comparable(in, was, now)
 	if err == nil {
 		take(a, "pos")
 		take(b, "pos")
 		err = differ(a, b)
 	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", describe(u.early.files[was]), err)
+	if err == nil && in == u.early {
+		err = u.stale[was]
 	}
-	u.pairs.named[[2]uint32{was, now}] = err
+	if err != nil {
+		err = fmt.Errorf("%s: %w", describe(in.files[was]), err)
+	}
+	u.named[naming{in, was, now}], u.explained[now] = err, u.explained[now] || err == nil
 	return err
 }
 
 // compareFiles follows the pairing of the descriptors.
 func (u *Update) compareFiles() error {
-	if err := u.compareSocketQueues(); err != nil {
+	queues, err := u.readQueues()
+	if err != nil {
 		return err
 	}
-	if err := u.planTables(); err != nil {
+	u.pairMoved()
+	u.pairInFlight(queues)
+	if err := errors.Join(u.planTables(), u.planClients()); err != nil {
 		return err
 	}
-	for _, now := range slices.Sorted(maps.Keys(u.last.files)) {
-		if was, ok := u.pairs.early[now]; ok {
-			if err := u.compareFile(was, now); err != nil {
-				return fmt.Errorf("%s: %w", describe(u.last.files[now]), err)
-			}
-		}
-	}
-	named := map[uint32]bool{}
-	for pair, err := range u.pairs.named {
-		named[pair[1]] = named[pair[1]] || err == nil
+	if err := errors.Join(u.planQueues(queues), u.planPipes(pipeImage, fdinfo.FdTypes_PIPE), u.planPipes(fifoImage, fdinfo.FdTypes_FIFO)); err != nil {
+		return err
 	}
 	for id, f := range u.last.files {
-		_, connection := slices.BinarySearch(u.connections, id)
+		_, paired := u.pairs.early[id]
+		_, made := u.made[id]
 		unused := strings.HasPrefix(path.Base(f.GetReg().GetName()), "link_remap.") // the source has put another name in its place
-		if _, paired := u.pairs.early[id]; !paired && !named[id] && !connection && !unused {
-			return fmt.Errorf("%s is new", describe(f))
+		if !paired && !made && !u.explained[id] && !unused {
+			return errors.Join(fmt.Errorf("%s is new", describe(f)), u.unfit[id])
+		}
+		var err error
+		if f.Epfd != nil {
+			err = u.compareEpoll(id)
+		}
+		for _, change := range u.edits[id] {
+			err = errors.Join(err, u.change(id, change))
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", describe(f), err)
 		}
 	}
-	return errors.Join(u.comparePipes(pipeImage, fdinfo.FdTypes_PIPE), u.comparePipes(fifoImage, fdinfo.FdTypes_FIFO))
-}
-
-// change plans a change of an open file, through a duplicate of a twin's descriptor.
-func (u *Update) change(id uint32, use func(fd int) error) error {
-	at, ok := u.pairs.holder[id]
-	if !ok {
-		return errors.New("it has changed, and no process has kept its descriptor")
-	}
-	u.contents = append(u.contents, func() error { return u.with(at, use) })
 	return nil
 }
 
-func (s *Set) with(at carry.Ref, use func(fd int) error) error {
-	p, err := s.guest.Process(at.PID)
-	if err != nil {
-		return err
+// hold has the agent take a descriptor of a file of the early dump before anything changes.
+func (u *Update) hold(was uint32) error {
+	if u.holders[was] == nil {
+		return errors.New("it has changed or moved, and no twin has a descriptor of it")
 	}
-	return carry.File{Process: p, FD: at.FD}.With(use)
+	u.own[was] = -1
+	return nil
 }
 
-func (u *Update) compareFile(was, now uint32) error {
-	a, b, err := u.comparable(was, now)
-	if err != nil {
-		return err
+// descriptor is the agent's of a file of the last dump.
+func (u *Update) descriptor(id uint32) int {
+	if was, paired := u.pairs.early[id]; paired {
+		return u.own[was]
 	}
-	var changes []func(fd int) error
-	const settable = unix.O_NONBLOCK | unix.O_APPEND
+	return u.made[id]
+}
+
+// change plans one of a file of the last dump.
+func (u *Update) change(id uint32, use fileChange) error {
+	u.contents = append(u.contents, func() error {
+		if err := use(u.descriptor(id)); err != nil {
+			return fmt.Errorf("%s: %w", describe(u.last.files[id]), err)
+		}
+		return nil
+	})
+	if was, paired := u.pairs.early[id]; paired {
+		return u.hold(was)
+	}
+	return nil
+}
+
+// holdFiles does what has to be done while all twins have their early descriptors.
+func (u *Update) holdFiles() (err error) {
+	for was := range u.own {
+		if u.own[was], err = u.holders[was].dup(); err != nil {
+			return err
+		}
+	}
+	for _, unwatch := range u.unwatches {
+		if err := unwatch(); err != nil {
+			return err
+		}
+	}
+	return u.unbind()
+}
+
+// settable are the flags of an open file that can change.
+const settable = unix.O_NONBLOCK | unix.O_APPEND
+
+// compareFile takes the results of anonymous, and their ids. was is 0 for a blank file.
+func (u *Update) compareFile(a, b *fdinfo.FileEntry, was, now uint32) (changes []fileChange, err error) {
+	if a.GetType() != b.GetType() {
+		return nil, errors.New("it is of another kind")
+	}
 	if x, y := take(a, "flags"), take(b, "flags"); (x^y)&^settable != 0 {
-		return errors.New("its flags have changed")
+		return nil, errors.New("its flags have changed")
 	} else if x != y {
 		changes = append(changes, func(fd int) error { _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, int(y)); return err })
 	}
@@ -175,50 +299,31 @@ func (u *Update) compareFile(was, now uint32) error {
 	if x, y := take(a, "counter"), take(b, "counter"); x != y {
 		changes = append(changes, func(fd int) error { return setCounter(fd, x, y) })
 	}
-	if x, y := take(a, "regf_id"), take(b, "regf_id"); x|y != 0 {
-		err = u.sameFile(uint32(x), uint32(y))
+	if x, y := take(a, "sigmask"), take(b, "sigmask"); x != y {
+		changes = append(changes, func(fd int) error { _, err := unix.Signalfd(fd, &unix.Sigset_t{Val: [16]uint64{y}}, 0); return err })
 	}
+	if x, y := take(a, "regf_id"), take(b, "regf_id"); x != 0 {
+		err = u.sameFile(u.early, uint32(x), uint32(y))
+	}
+	var more []fileChange
 	switch {
-	case a.GetType() != b.GetType():
+	case err != nil:
 	case b.Tfd != nil:
-		timer := u.last.files[now].Tfd
-		changes = append(changes, func(fd int) error { return u.arm(fd, timer) })
+		more = append(more, func(fd int) error { return u.arm(fd, u.last.files[now].Tfd) })
 		disarm(a.Tfd)
 		disarm(b.Tfd)
-	case b.Epfd != nil:
-		err = u.compareEpoll(now, a.Epfd.Tfd, b.Epfd.Tfd)
+	case b.Epfd != nil: // see compareEpoll
 		a.Epfd.Tfd, b.Epfd.Tfd = nil, nil
 	case b.Ify != nil:
-		for _, w := range slices.Concat(a.Ify.Wd, b.Ify.Wd) {
-			w.Id = nil
-		}
+		more, err = u.compareWatches(a.Ify, b.Ify, u.stale[was] != nil)
+	case b.Usk != nil:
+		more, err = compareUnix(a.Usk, b.Usk)
+	case b.Nlsk != nil:
+		more, err = compareOptions(&a.Nlsk.Opts, &b.Nlsk.Opts)
 	case b.Tty != nil && was != now && len(u.last.rest["tty-data.img"]) > 8: // which names it by its id
 		err = errors.New("a terminal has unread data")
 	}
-	if err = errors.Join(err, differ(a, b)); err != nil {
-		return err
-	}
-	if len(changes) > 0 && signals(u.last.files[now]) {
-		return errors.New("it has changed, and sends signals")
-	}
-	for _, change := range changes {
-		err = errors.Join(err, u.change(now, change))
-	}
-	return err
-}
-
-// signals tells whether a change of a file could raise SIGIO or SIGURG.
-func signals(f *fdinfo.FileEntry) bool {
-	part := details(f)
-	if part == nil {
-		return true
-	}
-	field := part.Descriptor().Fields().ByName("fown")
-	if field == nil {
-		return false
-	}
-	owner := part.Get(field).Message()
-	return owner.Get(owner.Descriptor().Fields().ByName("pid")).Uint() != 0
+	return append(changes, more...), errors.Join(err, differ(a, b))
 }
 
 // setCounter is for an eventfd that is no semaphore.
@@ -237,122 +342,4 @@ func ioctl[T any](fd int, request uintptr, argument *T) error {
 		return errno
 	}
 	return nil
-}
-
-const (
-	pipeImage   = "pipes-data.img"
-	fifoImage   = "fifo-data.img"
-	socketImage = "sk-queues.img"
-)
-
-var queueImages = []string{pipeImage, fifoImage, socketImage}
-
-// compareSocketQueues also pairs the files that are in flight.
-func (u *Update) compareSocketQueues() error {
-	type packet = criuimg.Record[*sk_packet.SkPacketEntry]
-	var queues [2]map[uint32][]packet
-	for i, d := range []*dump{u.early, u.last} {
-		all, err := criuimg.Records(d.rest[socketImage], &sk_packet.SkPacketEntry{}, (*sk_packet.SkPacketEntry).GetLength)
-		if err != nil {
-			return fmt.Errorf("%s: %w", socketImage, err)
-		}
-		queues[i] = map[uint32][]packet{}
-		for _, p := range all {
-			queues[i][p.Entry.GetIdFor()] = append(queues[i][p.Entry.GetIdFor()], p)
-			p.Entry.IdFor = nil
-		}
-	}
-	same := func(a, b packet) bool {
-		for i := range min(len(a.Entry.Scm), len(b.Entry.Scm)) {
-			if !slices.EqualFunc(a.Entry.Scm[i].Rights, b.Entry.Scm[i].Rights, u.pairs.pair) {
-				return false
-			}
-			a.Entry.Scm[i].Rights, b.Entry.Scm[i].Rights = nil, nil
-		}
-		return bytes.Equal(a.Data, b.Data) && proto.Equal(a.Entry, b.Entry)
-	}
-	for progress := true; progress; { // a socket in flight has a queue too
-		progress = false
-		for now, queue := range queues[1] {
-			if was, paired := u.pairs.early[now]; paired && slices.EqualFunc(queues[0][was], queue, same) {
-				delete(queues[0], was)
-				delete(queues[1], now)
-				progress = true
-			} else if paired {
-				return errors.New("the queue of a unix socket has changed")
-			}
-		}
-	}
-	if len(queues[0])+len(queues[1]) > 0 {
-		return errors.New("the queue of a unix socket has changed")
-	}
-	return nil
-}
-
-// comparePipes plans to replace the content of those that have another.
-func (u *Update) comparePipes(image string, kind fdinfo.FdTypes) error {
-	type content = criuimg.Record[*pipe_data.PipeDataEntry]
-	var pipes [2]map[uint32]content
-	for i, d := range []*dump{u.early, u.last} {
-		all, err := criuimg.Records(d.rest[image], &pipe_data.PipeDataEntry{}, (*pipe_data.PipeDataEntry).GetBytes)
-		if err != nil {
-			return fmt.Errorf("%s: %w", image, err)
-		}
-		pipes[i] = map[uint32]content{}
-		for _, c := range all {
-			pipes[i][c.Entry.GetPipeId()], c.Entry.Bytes = c, nil
-		}
-	}
-	for id, now := range pipes[1] {
-		was, ok := pipes[0][id]
-		if !ok || !proto.Equal(was.Entry, now.Entry) {
-			return errors.New("a pipe is new, or has another size")
-		}
-		if bytes.Equal(was.Data, now.Data) {
-			continue
-		}
-		if err := u.refill(kind, id, len(was.Data), now.Data); err != nil {
-			return fmt.Errorf("a pipe: %w", err)
-		}
-	}
-	return nil
-}
-
-func (u *Update) refill(kind fdinfo.FdTypes, pipe uint32, had int, content []byte) (err error) {
-	var reader, writer uint32
-	for id, f := range u.last.files {
-		if f.GetType() != kind || f.GetPipe().GetPipeId()|f.GetFifo().GetPipeId() != pipe {
-			continue
-		}
-		if f.Fifo != nil {
-			f = u.last.files[f.Fifo.GetRegfId()]
-		}
-		flags := f.GetPipe().GetFlags() | f.GetReg().GetFlags()
-		if f == nil || signals(f) || flags&unix.O_DIRECT != 0 {
-			return errors.New("its content has changed, and it sends signals or has packets")
-		}
-		if _, held := u.pairs.holder[id]; held && flags&unix.O_PATH == 0 {
-			if flags&unix.O_ACCMODE != unix.O_WRONLY {
-				reader = id
-			}
-			if flags&unix.O_ACCMODE != unix.O_RDONLY {
-				writer = id
-			}
-		}
-	}
-	whole := func(n int, err error) func(int) error {
-		return func(want int) error {
-			if err == nil && n != want {
-				return io.ErrShortWrite
-			}
-			return err
-		}
-	}
-	if had > 0 {
-		err = u.change(reader, func(fd int) error { return whole(unix.Read(fd, make([]byte, had)))(had) })
-	}
-	if len(content) > 0 {
-		err = errors.Join(err, u.change(writer, func(fd int) error { return whole(unix.Write(fd, content))(len(content)) }))
-	}
-	return err
 }

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -61,11 +62,28 @@ func within(set *memory.Pages, first, n uint64) iter.Seq2[uint64, uint64] {
 	}
 }
 
-func (p *space) forget(first, n uint64) {
-	gone := memory.PagesOf(within(p.has, first, n))
-	for first, n := range gone.Runs() {
-		p.has.Remove(first, n)
+// forget takes the pages between two addresses from a set.
+func forget(set *memory.Pages, start, end uint64) {
+	first, n := pagesOf(start, end)
+	for first, n := range memory.PagesOf(within(set, first, n)).Runs() {
+		set.Remove(first, n)
 	}
+}
+
+// stored is a process's memory between two addresses, as far as the store has it.
+func (s *Set) stored(pid int, start, end uint64) []byte {
+	first, n := pagesOf(start, end)
+	content, wanted := make([]byte, end-start), pagestore.Copy{Only: &memory.Pages{}}
+	wanted.Only.Add(first, n)
+	for block := first / pagestore.BlockPages; block <= (first+n-1)/pagestore.BlockPages; block++ {
+		_ = s.cfg.Store.UpdateBlock(memory.Space{ID: uint64(pid)}, block, &wanted, func(changes []pagestore.Change) error { // then it has none
+			for _, c := range changes {
+				copy(content[(c.First-first)*memory.PageSize:], c.Content)
+			}
+			return nil
+		})
+	}
+	return content
 }
 
 // zeros is a source of them. It is never written to.
@@ -155,32 +173,66 @@ func (s *Set) Follow() {
 	}
 }
 
-// apart tells whether a twin needs nothing of an update but the content of pages that it has, and its arguments.
-func (u *Update) apart(t *twin) bool {
-	return u.last.processes[t.pid] == nil && t.memory.has.Len() == t.pages.Len() && u.tables[t.pid] == nil
-}
-
-// completeTwins gives CRIU no order for those that are apart.
-func (u *Update) completeTwins(twins []*twin, apart bool) error {
-	for _, t := range twins {
-		var named *memory.Pages
-		if !apart {
-			named = cmp.Or(u.last.processes[t.pid], t.process).pages
+func (u *Update) completeSleepers() error {
+	for _, c := range u.changes {
+		if !c.apart {
+			continue
 		}
-		if err := t.memory.complete(u.cfg.Store, named); err != nil {
-			return fmt.Errorf("memory of %s: %w", t.name(), err)
+		if err := c.twin.memory.complete(u.cfg.Store, nil); err != nil {
+			return fmt.Errorf("memory of %s: %w", c.now.name(), err)
 		}
 	}
 	return nil
 }
 
-func (u *Update) completeSegments() error {
-	for id, named := range u.last.segments {
-		if err := u.segments[id].complete(u.cfg.Store, named); err != nil {
-			return fmt.Errorf("shared memory %d: %w", id, err)
+// completePages is for a twin that has its last mappings. A child goes on sharing the pages that its parent has too.
+func (u *Update) completePages(c *change) error {
+	p, named := c.twin.memory, c.now.pages
+	spoil := func(page uint64) {
+		if named.Has(page) {
+			p.has.Remove(page, 1)
+		} else if a := c.now.areaAt(page * memory.PageSize); a != nil && a.GetFlags()&unix.MAP_PRIVATE != 0 {
+			p.has.Add(page, 1)
 		}
 	}
-	return nil
+	had, has := reservations(c.twin.process), reservations(c.now)
+	if c.parent != nil && !c.execs {
+		had = reservations(c.parent.now)
+		for first, n := range memory.PagesOf(p.has.Runs()).Runs() {
+			for first, n := range within(named, first, n) {
+				u.eachUnlike(c, first, n, spoil)
+			}
+		}
+	} else if slices.EqualFunc(had, has, func(a, b reservation) bool { return a.span == b.span }) {
+		had = nil
+	}
+	if had != nil {
+		for _, r := range slices.Concat(had, has) {
+			spoil(r.start / memory.PageSize)
+			spoil((r.end - 1) / memory.PageSize)
+		}
+	}
+	p.sink.(*privateMemory).reserved = has
+	return p.complete(u.cfg.Store, named)
+}
+
+// eachUnlike visits those among some pages that a new process has otherwise than its parent.
+func (u *Update) eachUnlike(c *change, first, n uint64, visit func(page uint64)) {
+	page := func(r pagestore.Run, number uint64) []byte {
+		if r.Data == nil {
+			return zeros[:memory.PageSize]
+		}
+		return r.Data[(number-r.First)*memory.PageSize:][:memory.PageSize]
+	}
+	for own := range u.cfg.Store.Runs(c.twin.memory.id, first, n) {
+		for other := range u.cfg.Store.Runs(c.parent.twin.memory.id, own.First, own.N) {
+			for number := other.First; number < other.First+other.N; number++ {
+				if own.Missing || other.Missing || !bytes.Equal(page(own, number), page(other, number)) {
+					visit(number)
+				}
+			}
+		}
+	}
 }
 
 // privateMemory is that of a twin.
@@ -196,25 +248,26 @@ type reservation struct {
 	content []byte // nil: they are the kernel's
 }
 
-// listReserved finds the processor's numbers in each area for restartable sequences. It also finds the lists of robust mutexes, which are
-// empty until CRIU lets go: the end of a twin would else release mutexes in the container's files.
-func (m *privateMemory) listReserved() {
-	m.reserved = []reservation{}
-	for _, t := range m.threads {
+// reservations are the processor's numbers in each area for restartable sequences, and the lists of robust mutexes. Those are
+// empty until CRIU lets go: the end of a twin would else release mutexes in the container's files. The result ascends, and is not nil.
+func reservations(p *process) []reservation {
+	all := []reservation{}
+	for _, t := range p.threads {
 		core := t.core.GetThreadCore()
 		if at := core.GetRseqEntry().GetRseqAbiPointer(); at != 0 {
-			m.reserved = append(m.reserved, reservation{span: span{at, at + 8}}, reservation{span: span{at + 20, at + 28}})
+			all = append(all, reservation{span: span{at, at + 8}}, reservation{span: span{at + 20, at + 28}})
 		}
 		if at := core.GetFutexRla(); at != 0 && core.GetFutexRlaLen() == 24 {
-			m.reserved = append(m.reserved, reservation{span{at, at + 8}, inject.Bytes(&at)}, reservation{span{at + 16, at + 24}, zeros[:8]})
+			all = append(all, reservation{span{at, at + 8}, inject.Bytes(&at)}, reservation{span{at + 16, at + 24}, zeros[:8]})
 		}
 	}
-	slices.SortFunc(m.reserved, func(a, b reservation) int { return cmp.Compare(a.start, b.start) })
+	slices.SortFunc(all, func(a, b reservation) int { return cmp.Compare(a.start, b.start) })
+	return all
 }
 
 func (m *privateMemory) write(first uint64, content []byte) error {
 	if m.reserved == nil {
-		m.listReserved()
+		m.reserved = reservations(m.process)
 	}
 	start := first * memory.PageSize
 	at, end := start, start+uint64(len(content))
@@ -238,15 +291,20 @@ func (m *privateMemory) write(first uint64, content []byte) error {
 	return m.poke(at, content[at-start:])
 }
 
-func (m *privateMemory) poke(at uint64, content []byte) error {
+func (t *twin) peek(at uint64, content []byte) error {
+	_, err := unix.ProcessVMReadv(t.host(), []unix.Iovec{{Base: &content[0], Len: uint64(len(content))}}, []unix.RemoteIovec{{Base: uintptr(at), Len: len(content)}}, 0)
+	return err
+}
+
+func (t *twin) poke(at uint64, content []byte) error {
 	if len(content) == 0 {
 		return nil
 	}
-	n, _ := unix.ProcessVMWritev(m.hosts[0], []unix.Iovec{{Base: &content[0], Len: uint64(len(content))}}, []unix.RemoteIovec{{Base: uintptr(at), Len: len(content)}}, 0)
+	n, _ := unix.ProcessVMWritev(t.host(), []unix.Iovec{{Base: &content[0], Len: uint64(len(content))}}, []unix.RemoteIovec{{Base: uintptr(at), Len: len(content)}}, 0)
 	if n = max(n, 0); n == len(content) {
 		return nil
 	}
-	mem, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", m.hosts[0]), os.O_WRONLY, 0) // which also writes what the program may not
+	mem, err := os.OpenFile(t.link("mem"), os.O_WRONLY, 0) // which also writes what the program may not
 	if err != nil {
 		return err
 	}
@@ -257,7 +315,7 @@ func (m *privateMemory) poke(at uint64, content []byte) error {
 func (*privateMemory) expect(*memory.Pages) error { return nil }
 
 func (m *privateMemory) drop(first, n uint64) error {
-	return m.set.thread(m.twin, 0).do(unix.SYS_MADVISE, first*memory.PageSize, n*memory.PageSize, unix.MADV_DONTNEED)
+	return m.set.thread(m.twin, m.pid).do(unix.SYS_MADVISE, first*memory.PageSize, n*memory.PageSize, unix.MADV_DONTNEED)
 }
 
 func (m *privateMemory) takes(page uint64) uint64 {

@@ -1,15 +1,17 @@
 package twins
 
 import (
+	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/memfd"
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
@@ -78,7 +80,7 @@ func (s *Set) AddFile(segment uint64, pages *memory.Pages, open func() (*os.File
 	return err
 }
 
-// CompleteFile is for [Hooks.Filled]. It gives such a file its last size and pages.
+// CompleteFile is for [Hooks.Files]. It gives such a file its last size and pages.
 func (u *Update) CompleteFile(segment uint64, pages *memory.Pages, was, size int64) error {
 	p := u.segments[segment]
 	if size != was {
@@ -106,26 +108,16 @@ func (s *Set) findSegments() error {
 			return os.OpenFile(path, os.O_RDWR, 0)
 		}
 	}
-	ofMemfd := map[uint32]uint64{}
-	if raw := s.early.rest["memfd.img"]; raw != nil {
-		inodes, err := criuimg.Decode(raw, &memfd.MemfdInodeEntry{})
-		if err != nil {
-			return err
-		}
-		for _, i := range inodes {
-			ofMemfd[uint32(i.GetInodeId())] = uint64(i.GetShmid())
-		}
-	}
 	for _, t := range s.twins {
 		for fd, e := range t.fds {
 			if f := s.early.files[e.GetId()].GetMemfd(); f != nil {
-				ways[ofMemfd[f.GetInodeId()]] = through(func() (string, error) { return t.descriptorLink(fd), nil })
+				ways[uint64(f.GetInodeId())] = through(func() (string, error) { return t.descriptorLink(fd), nil })
 			}
 		}
 		for _, a := range t.mm.Vmas {
 			mapped := through(func() (string, error) { return t.mappingLink(a.GetStart()) })
 			if a.GetStatus()&areaMemfd != 0 {
-				ways[ofMemfd[s.early.files[uint32(a.GetShmid())].GetMemfd().GetInodeId()]] = mapped
+				ways[uint64(s.early.files[uint32(a.GetShmid())].GetMemfd().GetInodeId())] = mapped
 			} else if a.GetStatus()&(areaSharedAnonymous|areaSystemV) == areaSharedAnonymous {
 				ways[a.GetShmid()] = mapped
 			}
@@ -146,16 +138,95 @@ func (s *Set) findSegments() error {
 	return nil
 }
 
-// compareSegments also opens those that may be out of reach once the twins' mappings and descriptors have changed.
+// compareSegments also opens those that may be out of reach once twins have ended, or their mappings and descriptors have changed.
 func (u *Update) compareSegments() error {
-	if was, now := slices.Sorted(maps.Keys(u.early.segments)), slices.Sorted(maps.Keys(u.last.segments)); !slices.Equal(was, now) {
-		return fmt.Errorf("it had %d segments of shared memory, and has %d others", len(was), len(now))
+	for number, now := range u.last.memfds {
+		if was := u.early.memfds[number]; was != nil && !proto.Equal(was, now) {
+			return fmt.Errorf("the memfd %q has changed in more than its content", now.GetName())
+		}
 	}
-	if len(u.remap) == 0 {
-		return nil
-	}
+	moving := len(u.ends) > 0 || slices.ContainsFunc(u.changes, func(c *change) bool { return c.execs || len(c.areas.gone) > 0 })
 	for id := range u.last.segments {
-		_, _, _ = u.segments[id].sink.(*sharedMemory).file() // only one that has changed is needed
+		switch _, made := u.memfds[id]; {
+		case made:
+		case u.early.segments[id] == nil:
+			return fmt.Errorf("the shared memory %d is new", id)
+		case moving:
+			_, _, _ = u.segments[id].sink.(*sharedMemory).file() // only one that has changed is needed
+		}
 	}
 	return nil
+}
+
+func (u *Update) completeSegments() error {
+	for id, named := range u.last.segments {
+		if err := u.segments[id].complete(u.cfg.Store, named); err != nil {
+			return fmt.Errorf("shared memory %d: %w", id, err)
+		}
+	}
+	for number, fd := range u.memfds { // last: a seal may forbid what the twins have done
+		if seals := u.last.memfds[number].GetSeals(); seals != unix.F_SEAL_SEAL {
+			if _, err := unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, int(seals)); err != nil {
+				return fmt.Errorf("seal a memfd: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// planMemfd is for one that is opened or mapped anew. CRIU takes anonymous shared memory for one too.
+func (u *Update) planMemfd(f *memfd.MemfdFileEntry) error {
+	number := uint64(f.GetInodeId())
+	inode := proto.CloneOf(u.last.memfds[number])
+	if inode == nil {
+		return errors.New("the images lack its inode")
+	}
+	if u.early.memfds[number] != nil {
+		segment := u.segments[number]
+		if segment == nil {
+			return errors.New("no twin has it")
+		}
+		_, _, err := segment.sink.(*sharedMemory).file()
+		return err
+	}
+	u.memfds[number] = -1
+	if criuimg.TakeNumber(inode, fieldMemfdMode); inode.GetHugetlbFlag() != 0 || len(inode.ProtoReflect().GetUnknown())+len(f.ProtoReflect().GetUnknown()) > 0 {
+		return errors.New("it is of an unknown kind")
+	}
+	return nil
+}
+
+// makeMemfd leaves its content and its seals for later.
+func (o *opener) makeMemfd(inode *memfd.MemfdInodeEntry) (int, error) {
+	flags := unix.MFD_ALLOW_SEALING
+	if inode.GetSeals() == unix.F_SEAL_SEAL {
+		flags = 0
+	}
+	fd, err := o.make(unix.SYS_MEMFD_CREATE, []byte(inode.GetName()+"\x00"), flags)
+	uid, badUID := o.u.hostID(uint64(inode.GetUid()))
+	gid, badGID := o.u.hostID(uint64(inode.GetGid()))
+	if err := errors.Join(err, badUID, badGID); err != nil {
+		return fd, err
+	}
+	err = errors.Join(unix.Ftruncate(fd, int64(inode.GetSize())), unix.Fchown(fd, uid, gid))
+	if mode, known := criuimg.TakeNumber(proto.CloneOf(inode), fieldMemfdMode); known {
+		err = errors.Join(err, unix.Fchmod(fd, uint32(mode)&^unix.S_IFMT))
+	}
+	return fd, errors.Join(err, o.u.AddFile(uint64(inode.GetShmid()), &memory.Pages{}, func() (*os.File, error) {
+		own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+		return os.NewFile(uintptr(own), inode.GetName()), err
+	}))
+}
+
+// openMemfd opens it again, but for the first writer of a new one: a program can be executed while only that has it open.
+func (u *Update) openMemfd(f *memfd.MemfdFileEntry, flags int, mapped bool) (int, error) {
+	number := uint64(f.GetInodeId())
+	fd, isNew := u.memfds[number]
+	if !isNew {
+		fd = int(u.segments[number].sink.(*sharedMemory).f.Fd())
+	} else if flags&unix.O_ACCMODE == unix.O_RDWR && (mapped || !u.written[number]) {
+		u.written[number] = u.written[number] || !mapped
+		return unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+	}
+	return unix.Open(carry.OwnPath(fd), flags&(unix.O_ACCMODE|unix.O_PATH)|unix.O_CLOEXEC, 0)
 }

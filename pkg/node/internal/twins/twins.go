@@ -20,6 +20,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
@@ -34,6 +35,8 @@ type Config struct {
 	// Allocate makes pages of shared memory that count as the container's.
 	Allocate func([]sharedmem.Extent) error
 	CRIU     func() int // its pid
+	// Binds are the mount points of what the container uses meanwhile on the source.
+	Binds []string
 }
 
 // Set is the twins of one container. Follow may be called beside the other methods.
@@ -44,6 +47,10 @@ type Set struct {
 	holder   holder
 	guest    *carry.Guest
 	twins    map[int]*twin // by pid in the container; no zombies
+	byHost   map[int]*twin
+	holders  map[uint32]*holding // by file
+	mounts   mountTables
+	roots    map[uint32]int // of the mount namespaces
 	held     witnesses
 
 	mu       sync.Mutex
@@ -52,19 +59,34 @@ type Set struct {
 	closed   bool
 }
 
-// twin is a process, as the early dump has it.
+// twin is a process as the early dump has it, but for what it was not given or has let go of.
 type twin struct {
 	*process
-	hosts   []int // its threads on this host
-	memory  *space
-	syscall uint64 // see instruction
+	hosts     map[int]int // its threads on this host, by their ids in the container
+	memory    *space
+	syscall   uint64 // see findInstruction
+	disturbed bool   // its credentials were changed
+}
+
+func (t *twin) host() int { return t.hosts[t.pid] }
+
+func (t *twin) in(s *inject.Session) (*inject.Task, error) { return s.Of(carry.Twin(t.host(), t.pid)) }
+
+// holding is a twin's descriptor.
+type holding struct {
+	*twin
+	fd int
 }
 
 // Prepare reads a complete early dump, and changes its images into those of twins. Close the result.
 func Prepare(dir string, cfg Config) (*Set, error) {
 	d, err := readDump(dir, func(int) bool { return false }, cfg.Foreign)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := readMounts(dir, cfg.Binds, d.processes[1].ids.GetMntNsId())
 	if err == nil {
-		err = d.unfit()
+		err = d.unfit(tables)
 	}
 	if err != nil {
 		return nil, err
@@ -74,12 +96,13 @@ func Prepare(dir string, cfg Config) (*Set, error) {
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
 		return nil, err
 	}
-	return &Set{cfg: cfg, early: d, twins: map[int]*twin{}, segments: map[uint64]*space{}}, d.calm(time.Duration(now.Nano()) - age)
+	s := &Set{cfg: cfg, early: d, twins: map[int]*twin{}, byHost: map[int]*twin{}, mounts: tables, roots: map[uint32]int{}, segments: map[uint64]*space{}}
+	return s, s.calm(time.Duration(now.Nano()) - age)
 }
 
 // Listen has the CRIU that restores from dir take orders once it holds the twins.
 func (s *Set) Listen(dir string) (err error) {
-	s.listener, err = criu.ListenAmongImages(dir, socketName, 0o600)
+	s.listener, err = criu.ListenAmongImages(dir, ordersName, 0o600)
 	return err
 }
 
@@ -93,7 +116,6 @@ func (s *Set) Stand(ctx context.Context, g *carry.Guest) (err error) {
 	if err := g.RememberTwins(); err != nil {
 		return err
 	}
-	byHost := map[int]*twin{}
 	for pid, p := range s.early.processes {
 		if p.state() == zombie {
 			continue
@@ -102,52 +124,84 @@ func (s *Set) Stand(ctx context.Context, g *carry.Guest) (err error) {
 		if err != nil {
 			return err
 		}
-		t := &twin{process: p}
-		if t.hosts, err = hostThreads(restored.Host, p.threads); err != nil {
+		hosts, err := hostThreads(restored.Host, p.threads)
+		if err == nil {
+			_, err = s.addTwin(s.given(p), hosts)
+		}
+		if err != nil {
 			return err
 		}
-		if t.memory, err = s.newSpace(memory.Space{ID: uint64(pid)}, p.pages, &privateMemory{set: s, twin: t}); err != nil {
-			return err
-		}
-		s.twins[pid], byHost[restored.Host] = t, t
 	}
-	g.Tracer = func(host int) carry.Tracee { return s.thread(byHost[host], 0) }
-	return errors.Join(s.findSegments(), s.callWitnesses())
+	g.Tracer = func(host int) carry.Tracee { return s.thread(s.byHost[host], s.byHost[host].pid) }
+	s.findHolders()
+	return errors.Join(s.openRoots(), s.findSegments(), s.callWitnesses())
 }
 
-func hostThreads(host int, threads []thread) ([]int, error) {
-	if len(threads) == 1 {
-		return []int{host}, nil
+// addTwin is for one that has the pages of p as the store has them now.
+func (s *Set) addTwin(p *process, hosts map[int]int) (t *twin, err error) {
+	t = &twin{process: p, hosts: hosts}
+	s.twins[p.pid], s.byHost[t.host()] = t, t
+	t.memory, err = s.newSpace(memory.Space{ID: uint64(p.pid)}, p.pages, &privateMemory{set: s, twin: t})
+	return t, err
+}
+
+func (s *Set) findHolders() {
+	s.holders = map[uint32]*holding{}
+	for _, t := range s.twins {
+		for fd, e := range t.fds {
+			s.holders[e.GetId()] = &holding{t, fd}
+		}
 	}
-	byID := map[int]int{}
+}
+
+func (h *holding) dup() (int, error) { return carry.Twin(h.host(), h.pid).Dup(h.fd) }
+
+func hostThreads(host int, threads []thread) (map[int]int, error) {
+	if len(threads) == 1 {
+		return map[int]int{threads[0].id: host}, nil
+	}
+	hosts := map[int]int{}
 	for _, tid := range proc.Threads(host) {
 		status, _ := proc.Read(tid, "status") // it is missed below
 		if ids := proc.IDs(status); len(ids) > 0 {
-			byID[ids[len(ids)-1]] = tid
+			hosts[ids[len(ids)-1]] = tid
 		}
 	}
-	hosts := make([]int, len(threads))
-	for i, t := range threads {
-		if hosts[i] = byID[t.id]; hosts[i] == 0 {
+	for _, t := range threads {
+		if hosts[t.id] == 0 {
 			return nil, fmt.Errorf("thread %d is missing", t.id)
 		}
 	}
 	return hosts, nil
 }
 
-func (s *Set) thread(t *twin, place int) tracee { return tracee{s.holder, t, t.hosts[place]} }
+func (s *Set) thread(t *twin, id int) tracee { return tracee{s.holder, t, t.hosts[id]} }
 
 // Len is how many there are.
 func (s *Set) Len() int { return len(s.twins) }
 
-// Viewer returns a twin that has a mount namespace, and its root as its own; or 0.
-func (s *Set) Viewer(namespace uint32) (host int) {
-	for _, e := range s.early.tree {
-		if t := s.twins[int(e.GetPid())]; t != nil && t.ids.GetMntNsId() == namespace && s.early.files[t.fs.GetRootId()].GetReg().GetName() == "/" {
-			return t.hosts[0]
+// Root returns the root of a mount namespace, until Close; false if no twin has it as its own.
+func (s *Set) Root(namespace uint32) (fd int, ok bool) {
+	fd, ok = s.roots[namespace]
+	return fd, ok
+}
+
+func (s *Set) openRoots() error {
+	for _, t := range s.twins {
+		if _, ok := s.roots[t.ids.GetMntNsId()]; !ok && s.seesAll(t.process) {
+			root, err := unix.Open(t.link("root"), unix.O_PATH|unix.O_CLOEXEC, 0)
+			if err != nil {
+				return fmt.Errorf("root of %s: %w", t.name(), err)
+			}
+			s.roots[t.ids.GetMntNsId()] = root
 		}
 	}
-	return 0
+	return nil
+}
+
+// seesAll tells whether a process of the early dump is in no chroot.
+func (s *Set) seesAll(p *process) bool {
+	return s.early.files[p.fs.GetRootId()].GetReg().GetName() == "/"
 }
 
 // Close ends the orders, after which CRIU waits for the verdict. s may be nil.
@@ -167,5 +221,6 @@ func (s *Set) Close() {
 	for _, segment := range s.segments {
 		segment.close()
 	}
-	s.held.close()
+	closeAll(s.held.sockets)
+	closeAll(s.roots)
 }

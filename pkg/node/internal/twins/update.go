@@ -9,15 +9,14 @@ import (
 	"slices"
 	"time"
 
-	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
 // Update is what makes the twins equal to a later dump.
@@ -25,16 +24,14 @@ type Update struct {
 	*Set
 	last  *dump
 	kept  map[int][]Sleeper
-	pairs pairs
-	ahead time.Duration // of the twins' clocks, as of since
+	stale map[uint32]error // the files of the early dump that have changed under the twins
+	ahead time.Duration    // of the twins' clocks, as of since
 	since time.Time
 
-	// The steps, in their order.
-	remap       []func() error
-	connections []uint32 // by their ids in the last dump
-	tables      map[int]*table
-	contents    []func() error
-	events      []func(*inject.Session) error
+	changes []*change
+	byPID   map[int]*change
+	ends    []*pstree.PstreeEntry
+	fileChanges
 }
 
 // Sleeper is a thread of a process that has slept since the early dump, and has no images in the last.
@@ -54,8 +51,12 @@ func (s *Set) Compare(dir string, kept map[int][]Sleeper) (*Update, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &Update{Set: s, last: last, kept: kept, pairs: newPairs(), tables: map[int]*table{}}
-	for _, step := range []func() error{u.compareTrees, last.unfit, u.compareClocks, u.compareProcesses, u.compareFiles, u.compareSegments, u.compareRest, u.askWitnesses} {
+	u := &Update{Set: s, last: last, kept: kept, byPID: make(map[int]*change, len(last.tree)), fileChanges: newFileChanges()}
+	if u.stale, err = s.askWitnesses(); err != nil {
+		return nil, err
+	}
+	unfit := func() error { return last.unfit(s.mounts) }
+	for _, step := range []func() error{unfit, u.compareClocks, u.compareRest, u.compareTrees, u.compareProcesses, u.compareFiles, u.compareSegments} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -63,29 +64,14 @@ func (s *Set) Compare(dir string, kept map[int][]Sleeper) (*Update, error) {
 	return u, nil
 }
 
-func (u *Update) compareTrees() error {
-	before := make(map[uint32]*pstree.PstreeEntry, len(u.early.tree))
-	for _, e := range u.early.tree {
-		before[e.GetPid()] = e
+// Makes tells whether the update makes the file of a descriptor anew.
+func (u *Update) Makes(at carry.Ref) bool {
+	c := u.byPID[at.PID]
+	if c == nil || c.now.fds[at.FD] == nil {
+		return false
 	}
-	for _, now := range u.last.tree {
-		pid, was := int(now.GetPid()), before[now.GetPid()]
-		switch delete(before, now.GetPid()); {
-		case was == nil && u.last.processes[pid] != nil:
-			return fmt.Errorf("%s has started", u.last.processes[pid].name())
-		case was == nil:
-			return fmt.Errorf("process %d has started", pid)
-		case !slices.Equal(was.Threads, now.Threads):
-			return fmt.Errorf("%s has other threads", u.early.processes[pid].name())
-		case was.GetPpid() != now.GetPpid() || was.GetPgid() != now.GetPgid() || was.GetSid() != now.GetSid() ||
-			!bytes.Equal(was.ProtoReflect().GetUnknown(), now.ProtoReflect().GetUnknown()):
-			return fmt.Errorf("%s has another parent, group or session", u.early.processes[pid].name())
-		}
-	}
-	for pid := range before {
-		return fmt.Errorf("%s has ended", u.early.processes[int(pid)].name())
-	}
-	return nil
+	_, paired := u.pairs.early[c.now.fds[at.FD].GetId()]
+	return !paired
 }
 
 // compareClocks makes sure that none goes back. The twins' have run on since they were read for the early dump.
@@ -111,106 +97,39 @@ func only[K comparable, V any](m map[K]V) (v V) {
 	return v
 }
 
+// compareProcesses begins with the sleepers, whose files have the same ids in both dumps.
 func (u *Update) compareProcesses() error {
-	for _, e := range u.last.tree {
-		pid := int(e.GetPid())
-		was, now := u.early.processes[pid], u.last.processes[pid]
-		var err error
-		if now == nil {
-			err = u.keep(was)
-		} else {
-			err = u.compareProcess(was, now)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", was.name(), err)
+	for _, kept := range []bool{true, false} {
+		for _, c := range u.changes {
+			if c.kept != kept {
+				continue
+			}
+			if err := u.compareProcess(c); err != nil {
+				return fmt.Errorf("%s: %w", c.now.name(), err)
+			}
 		}
 	}
 	return nil
 }
 
-// keep is for a sleeper. Its files have the same ids in both dumps.
-func (u *Update) keep(p *process) error {
-	if p.state() != alive || slices.ContainsFunc(p.threads, func(t thread) bool { return hasEvents(t.core) }) {
+func (u *Update) compareProcess(c *change) error {
+	switch {
+	case c.kept && (c.now.state() != alive || slices.ContainsFunc(c.now.threads, func(t thread) bool { return hasEvents(t.core) })):
 		return errors.New("it cannot have slept")
+	case c.now.state() == zombie:
+		return u.compareZombie(c)
+	case !c.kept:
+		return errors.Join(u.compareMemory(c), u.compareSettings(c), u.compareTables(c))
 	}
-	for _, id := range p.namedFiles() {
-		if err := u.sameFile(id, id); err != nil {
-			return err
+	err := u.sameFile(u.early, c.now.mm.GetExeFileId(), c.now.mm.GetExeFileId())
+	changed := func(id uint32) bool { return u.sameFile(u.early, id, id) != nil }
+	if err == nil && (c.was.mm != c.now.mm || slices.ContainsFunc(c.now.namedFiles(), changed)) {
+		err = errors.Join(u.compareDirectories(c), u.compareMemory(c))
+		if slices.ContainsFunc(c.now.threads, func(t thread) bool { return c.registersAnew(t.id) }) {
+			err = errors.New("the memory of a thread has changed under its twin")
 		}
 	}
-	return u.compareTables(p, p)
-}
-
-func (u *Update) compareProcess(was, now *process) error {
-	if was.state() != now.state() {
-		return errors.New("it has stopped, continued or ended")
-	}
-	for i, t := range now.threads {
-		if err := u.compareThreads(was.threads[i].core, t.core); err != nil {
-			return err
-		}
-	}
-	if now.state() == zombie {
-		return nil
-	}
-	a, b := proto.CloneOf(was.fs), proto.CloneOf(now.fs)
-	a.CwdId, a.RootId, b.CwdId, b.RootId = nil, nil, nil, nil
-	u.planEvents(was, now)
-	return errors.Join(
-		differ(namespaces(was.ids), namespaces(now.ids)), differ(a, b), u.sameFile(was.fs.GetCwdId(), now.fs.GetCwdId()), u.sameFile(was.fs.GetRootId(), now.fs.GetRootId()),
-		u.compareMemory(was, now), u.compareTables(was, now))
-}
-
-// namespaces drops the ids that only tell what is shared, which is nothing.
-func namespaces(ids *criu_core.TaskKobjIdsEntry) *criu_core.TaskKobjIdsEntry {
-	if ids = proto.CloneOf(ids); ids != nil {
-		ids.VmId, ids.FilesId, ids.FsId, ids.SighandId = nil, nil, nil, nil
-	}
-	return ids
-}
-
-func (u *Update) compareThreads(was, now *criu_core.CoreEntry) error {
-	if a, b := was.GetThreadCore(), now.GetThreadCore(); a != nil && b != nil && !u.sameFilters(a.SeccompFilter, b.SeccompFilter) {
-		return errors.New("it has another seccomp filter")
-	}
-	return differ(lasting(was), lasting(now))
-}
-
-// lasting is what an update does not set.
-func lasting(core *criu_core.CoreEntry) *criu_core.CoreEntry {
-	core = proto.CloneOf(core)
-	dropEvents(core)
-	core.Ids = namespaces(core.Ids)
-	if c := core.ThreadInfo; c != nil {
-		c.Gpregs = nil
-	}
-	if c := core.Tc; c != nil {
-		c.BlkSigset, c.Flags, c.CgSet = nil, nil, nil // no restore sets the last two
-	}
-	if c := core.ThreadCore; c != nil {
-		c.BlkSigset, c.SeccompFilter, c.CgSet = nil, nil, nil
-		criuimg.TakeNumber(c, fieldRobustFirst)
-		criuimg.TakeNumber(c, fieldRobustOffset)
-		criuimg.TakeNumber(c, fieldRobustLast)
-		if c.RseqEntry != nil {
-			c.RseqEntry.RseqCsPointer = nil
-		}
-	}
-	return core
-}
-
-func (u *Update) sameFilters(was, now *uint32) bool {
-	for range len(u.last.filters) + 1 {
-		if was == nil || now == nil || int(*was) >= len(u.early.filters) || int(*now) >= len(u.last.filters) {
-			break
-		}
-		a, b := u.early.filters[*was], u.last.filters[*now]
-		if !bytes.Equal(a.Filter, b.Filter) || a.GetFlags() != b.GetFlags() || !bytes.Equal(a.ProtoReflect().GetUnknown(), b.ProtoReflect().GetUnknown()) {
-			return false
-		}
-		was, now = a.Prev, b.Prev
-	}
-	return was == nil && now == nil
+	return errors.Join(err, u.compareTables(c))
 }
 
 // differ names the first field in which two messages do.
@@ -240,7 +159,9 @@ func difference(a, b protoreflect.Message) string {
 func (u *Update) compareRest() error {
 	names := slices.Concat(slices.Collect(maps.Keys(u.early.rest)), slices.Collect(maps.Keys(u.last.rest)))
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if !slices.Contains(queueImages, name) && !bytes.Equal(u.early.rest[name], u.last.rest[name]) {
+		switch kind, _ := kindOf(name); {
+		case name == pipeImage, name == fifoImage, name == socketImage, name == lockImage, kind == "ghost-file":
+		case !bytes.Equal(u.early.rest[name], u.last.rest[name]):
 			return fmt.Errorf("the image %s has changed", name)
 		}
 	}
@@ -249,9 +170,9 @@ func (u *Update) compareRest() error {
 
 // Hooks are the caller's steps of an update.
 type Hooks struct {
-	// Filled: they have no connections yet, and only sleepers may still lack pages.
-	Filled func() error
-	// Restored: all descriptors are as a restore leaves them, and the connections are in repair mode.
+	// Files: they are to get what a restore makes before any process opens it. All twins are still there.
+	Files func() error
+	// Restored: all processes and descriptors are as a restore leaves them, and the connections are in repair mode.
 	Restored func() error
 }
 
@@ -261,22 +182,21 @@ func (u *Update) Apply(ctx context.Context, images string, hooks Hooks) error {
 	defer context.AfterFunc(ctx, func() { u.holder.conn.Close() })()
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	defer u.closeFiles()
 	u.spoiled = errors.New("they were updated already")
 	give := func(what int32, data string) func() error {
 		return func() error { _, err := u.holder.order(what, 0, []byte(data)); return err }
 	}
-	byKind := map[bool][]*twin{}
-	for _, t := range u.twins {
-		byKind[u.apart(t)] = append(byKind[u.apart(t)], t)
+	for _, c := range u.changes {
+		c.apart = c.kept && len(c.children) == 0 && c.areas.none() && c.twin.memory.has.Len() == c.now.pages.Len()
 	}
 	var sleepers errgroup.Group
 	defer func() { _ = sleepers.Wait() }() // its error is a step's
-	sleepers.Go(func() error { return u.completeTwins(byKind[true], true) })
-	complete := func() error { return u.completeTwins(byKind[false], false) }
-	steps := slices.Concat(
-		[]func() error{give(orderImages, images)}, u.remap, []func() error{complete, u.completeSegments, hooks.Filled, u.changeTables}, u.contents,
-		[]func() error{sleepers.Wait, hooks.Restored, give(orderResume, ""), u.raiseEvents, u.setRegisters})
-	for _, step := range steps {
+	sleepers.Go(u.completeSleepers)
+	for _, step := range []func() error{
+		give(orderImages, images), u.holdFiles, hooks.Files, u.endAll, u.openMapped, u.growAll, u.checkTree, u.completeSegments, u.changeTables,
+		sleepers.Wait, u.announce, hooks.Restored, give(orderResume, ""), u.finish, u.setRegisters,
+	} {
 		if err := step(); err != nil {
 			return errors.Join(ctx.Err(), err)
 		}
@@ -284,19 +204,85 @@ func (u *Update) Apply(ctx context.Context, images string, hooks Hooks) error {
 	return ctx.Err()
 }
 
+// run has twins make calls.
+func (u *Update) run(changes []*change, f func(*change, *inject.Task) error) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	return inject.Run(u.guest, func(s *inject.Session) error { return each(s, changes, f) })
+}
+
+func each(s *inject.Session, changes []*change, f func(*change, *inject.Task) error) error {
+	for _, c := range changes {
+		task, err := c.twin.in(s)
+		if err == nil {
+			err = f(c, task)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", c.now.name(), err)
+		}
+	}
+	return nil
+}
+
+// those lists the changes of living processes for which a condition holds.
+func (u *Update) those(match func(*change) bool) (all []*change) {
+	for _, c := range u.changes {
+		if c.twin != nil && match(c) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+func inTurn(t *inject.Task, steps []func(*inject.Task) error) error {
+	for _, step := range steps {
+		if err := step(t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// announce has the units read the twins that have changed.
+func (u *Update) announce() error {
+	for _, c := range u.those(func(c *change) bool {
+		return c.fresh() || c.moved || len(c.was.threads)+len(c.now.threads) > 2 && !c.kept || len(c.settings) > 0 || !c.table.none()
+	}) {
+		u.guest.Changed(c.twin.host())
+		c.twin.disturbed = false
+	}
+	return nil
+}
+
+// finish gives the twins their last credentials, and their events in the place of those that the update has caused.
+func (u *Update) finish() error {
+	caused := u.causedSignals()
+	return u.run(u.those(func(c *change) bool {
+		return len(c.finally) > 0 || c.twin.disturbed || caused[c.pid()] != 0 || !c.kept && slices.ContainsFunc(c.now.threads, func(t thread) bool { return hasEvents(t.core) })
+	}), func(c *change, t *inject.Task) error {
+		disturbed := c.twin.disturbed
+		err := inTurn(t, c.finally)
+		if err == nil && disturbed {
+			err = u.becomeOriginal(c, t, c.pid(), nil)
+		}
+		return errors.Join(err, u.takeSignals(c, t, caused[c.pid()]), u.raiseEvents(c, t))
+	})
+}
+
 // setRegisters comes last: a system call would end a restartable sequence.
 func (u *Update) setRegisters() error {
-	for pid, t := range u.twins {
-		sleepers, kept := u.kept[pid]
-		for place, thread := range t.threads {
+	for _, c := range u.those(func(*change) bool { return true }) {
+		for _, thread := range c.now.threads {
 			var err error
+			host, sleepers := c.twin.hosts[thread.id], u.kept[c.pid()]
 			if i := slices.IndexFunc(sleepers, func(s Sleeper) bool { return s.ID == thread.id && s.Args != nil }); i >= 0 {
-				_, err = u.holder.order(orderArguments, t.hosts[place], nil, sleepers[i].Args[:]...)
-			} else if !kept {
-				_, err = u.holder.order(orderThread, t.hosts[place], nil, uint64(pid), uint64(place), uint64(thread.id))
+				_, err = u.holder.order(orderArguments, host, nil, sleepers[i].Args[:]...)
+			} else if !c.kept {
+				_, err = u.holder.order(orderThread, host, nil, uint64(thread.id))
 			}
 			if err != nil {
-				return fmt.Errorf("registers of %s: %w", t.name(), err)
+				return fmt.Errorf("registers of %s: %w", c.now.name(), err)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -15,21 +16,14 @@ import (
 // Each witness describes one such thing, and must say the same at the end.
 type witness struct {
 	what  string
-	files []uint32 // of the early dump, while one of which is in use it counts; nil: always
+	files []uint32 // of the early dump, of which it speaks; nil: of all twins
 	look  func() (string, error)
 	saw   string
 }
 
 type witnesses struct {
-	all    map[string]*witness
-	opened []int
-}
-
-func (w *witnesses) close() {
-	for _, fd := range w.opened {
-		unix.Close(fd)
-	}
-	w.opened = nil
+	all     map[string]*witness
+	sockets map[uint32]int // the files of bound ones
 }
 
 // add calls a witness, unless there is one for the same key.
@@ -51,12 +45,12 @@ func (w *witnesses) add(key, what string, file uint32, call func() (look func() 
 	return nil
 }
 
-func (t *twin) link(name string) string { return fmt.Sprintf("/proc/%d/%s", t.hosts[0], name) }
+func (t *twin) link(name string) string { return fmt.Sprintf("/proc/%d/%s", t.host(), name) }
 
 func (t *twin) descriptorLink(fd int) string { return t.link(fmt.Sprint("fd/", fd)) }
 
 func (t *twin) mappingLink(address uint64) (string, error) {
-	all, err := proc.Maps(t.hosts[0])
+	all, err := proc.Maps(t.host())
 	if err != nil {
 		return "", err
 	}
@@ -89,7 +83,7 @@ func contentOf(path string) func() (func() (string, error), error) {
 }
 
 func (s *Set) callWitnesses() error {
-	s.held.all = map[string]*witness{}
+	s.held.all, s.held.sockets = map[string]*witness{}, map[uint32]int{}
 	for _, t := range s.twins {
 		if err := s.callWitnessesOf(t); err != nil {
 			return err
@@ -133,7 +127,7 @@ func (s *Set) callWitnessesOf(t *twin) (err error) {
 		}
 		if name := string(f.GetUsk().GetName()); name != "" && !strings.HasPrefix(name, "\x00") {
 			add(fmt.Sprint("socket ", id), fmt.Sprintf("the socket %q", strings.TrimRight(name, "\x00")), id, func() (func() (string, error), error) {
-				return s.socketFile(carry.Ref{PID: t.pid, FD: fd})
+				return s.socketFile(id)
 			})
 		}
 	}
@@ -142,44 +136,59 @@ func (s *Set) callWitnessesOf(t *twin) (err error) {
 }
 
 // socketFile is the witness of a bound unix socket.
-func (s *Set) socketFile(at carry.Ref) (look func() (string, error), err error) {
-	const openFile = 0x89e0 // SIOCUNIXFILE
-	err = s.with(at, func(fd int) error {
-		file, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), openFile, 0)
-		switch errno {
-		case 0:
-			s.held.opened, look = append(s.held.opened, int(file)), nameOf(carry.OwnPath(int(file)), false)
-		case unix.ENOENT: // it only has its peer's name
-			look = func() (string, error) { return "", nil }
-		default:
-			return errno
-		}
-		return nil
-	})
-	return look, err
+func (s *Set) socketFile(id uint32) (look func() (string, error), err error) {
+	fd, err := s.holders[id].dup()
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd)
+	file, err := fileOfSocket(fd)
+	if err == unix.ENOENT { // it only has its peer's name
+		return func() (string, error) { return "", nil }, nil
+	}
+	if err == nil {
+		s.held.sockets[id] = file
+	}
+	return nameOf(carry.OwnPath(file), false), err
 }
 
-func (u *Update) askWitnesses() error {
-	used := make(map[uint32]bool, len(u.pairs.last))
-	for was := range u.pairs.last {
-		used[was] = true
-	}
-	for pair, err := range u.pairs.named {
-		used[pair[0]] = used[pair[0]] || err == nil
-	}
-	for _, w := range u.held.all {
-		counts := w.files == nil
-		for _, id := range w.files {
-			counts = counts || used[id]
-		}
-		if !counts {
+func fileOfSocket(fd int) (int, error) {
+	const openFile = unix.SIOCPROTOPRIVATE // SIOCUNIXFILE
+	return unix.IoctlRetInt(fd, openFile)
+}
+
+// askWitnesses returns the files that twins no longer have as they were, and why.
+func (s *Set) askWitnesses() (map[uint32]error, error) {
+	stale := map[uint32]error{}
+	for _, w := range s.held.all {
+		now, err := w.look()
+		if err == nil && now == w.saw {
 			continue
 		}
-		if now, err := w.look(); err != nil {
-			return fmt.Errorf("the twin that has %s is gone: %w", w.what, err)
-		} else if now != w.saw {
-			return fmt.Errorf("%s was replaced under its twin", w.what)
+		if err = errors.Join(fmt.Errorf("%s was replaced under its twin", w.what), err); w.files == nil {
+			return nil, err
+		}
+		for _, id := range w.files {
+			stale[id] = err
 		}
 	}
-	return nil
+	return stale, nil
+}
+
+// LetGo has the twins close the files that the copy has removed or replaced, so that others can get their inode numbers.
+func (s *Set) LetGo() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stale, err := s.askWitnesses()
+	for _, t := range s.twins {
+		for fd, e := range t.fds {
+			if err == nil && stale[e.GetId()] != nil && s.early.files[e.GetId()].Reg != nil {
+				err = s.thread(t, t.pid).do(unix.SYS_CLOSE, uint64(fd))
+				delete(t.fds, fd)
+				s.guest.Changed(t.host())
+			}
+		}
+	}
+	s.findHolders()
+	return err
 }

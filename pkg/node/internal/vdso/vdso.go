@@ -36,6 +36,9 @@ var own = sync.OnceValue(func() []byte {
 // Word is how an agent tells another of its vDSO. The code depends on the kernel's build, and on the processor.
 func Word() string { return fmt.Sprintf("vdso:%016x", xxh3.Hash(own())) }
 
+// Is tells whether code is that of this kernel's vDSO.
+func Is(code []byte) bool { return len(code) > 0 && bytes.Equal(code, own()) }
+
 // calls are those that the vDSO makes where its data has no answer. -1 is no call.
 var calls = []int{-1, unix.SYS_CLOCK_GETTIME, unix.SYS_CLOCK_GETRES, unix.SYS_GETTIMEOFDAY, unix.SYS_GETRANDOM}
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -70,6 +71,43 @@ func (t Tree) Make(dir string) error {
 	for _, c := range t {
 		if err := c.configure(filepath.Join(dir, c.Path)); err != nil {
 			return fmt.Errorf("cgroup /%s: %w", c.Path, err)
+		}
+	}
+	return nil
+}
+
+func (t Tree) byPath() map[string]Cgroup {
+	all := make(map[string]Cgroup, len(t))
+	for _, c := range t {
+		c.Members, c.Settings = nil, nil // see Populate
+		all[c.Path] = c
+	}
+	return all
+}
+
+// follow is Make where an earlier tree was made.
+func (t Tree) follow(dir string, early Tree) error {
+	had, has := early.byPath(), t.byPath()
+	for _, c := range slices.Backward(early) {
+		if _, stays := has[c.Path]; !stays {
+			if err := unix.Rmdir(filepath.Join(dir, c.Path)); err != nil {
+				return fmt.Errorf("remove cgroup /%s: %w", c.Path, err)
+			}
+		}
+	}
+	changed := map[string]bool{}
+	for _, c := range t {
+		was, exists := had[c.Path]
+		if !exists {
+			if err := os.Mkdir(filepath.Join(dir, c.Path), 0o755); err != nil {
+				return err
+			}
+		}
+		// The parent's owner is given to all its entries, and its controllers bring files.
+		if changed[c.Path] = !reflect.DeepEqual(was, has[c.Path]) || changed[filepath.Dir(c.Path)]; changed[c.Path] {
+			if err := c.configure(filepath.Join(dir, c.Path)); err != nil {
+				return fmt.Errorf("cgroup /%s: %w", c.Path, err)
+			}
 		}
 	}
 	return nil

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,6 +24,7 @@ import (
 type Unit struct {
 	Tree Tree // nil: nothing was delegated
 
+	early   Tree // that of twins; nil: there are none
 	locate  Locate
 	endWarm func() // of keepWarm
 }
@@ -81,6 +84,28 @@ func (u *Unit) Save(g *carry.Guest) (err error) {
 	return err
 }
 
+// Since implements [carry.Follower]. Twins wait in [Tree.Leaf], and their cgroups have no limits yet.
+func (u *Unit) Since(early carry.Unit, _ func(carry.Ref) bool) error {
+	if u.early = early.(*Unit).Tree; len(u.early) == 0 && len(u.Tree) == 0 {
+		return nil
+	}
+	if len(u.early) == 0 || len(u.Tree) == 0 || u.early.Leaf("") != u.Tree.Leaf("") {
+		return errors.New("init has another cgroup")
+	}
+	had := u.early.byPath()
+	for _, c := range u.Tree {
+		lost := slices.ContainsFunc(had[c.Path].Controllers, func(name string) bool { return !slices.Contains(c.Controllers, name) })
+		for name := range had[c.Path].Xattrs {
+			_, stays := c.Xattrs[name]
+			lost = lost || !stays
+		}
+		if lost {
+			return fmt.Errorf("cgroup %q has lost a controller or an attribute", c.Path)
+		}
+	}
+	return nil
+}
+
 // Restore implements [carry.Restorer].
 func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	if u.Tree == nil || stage < carry.Mounted || stage > carry.Held {
@@ -105,6 +130,9 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	}
 	if err := u.Tree.Validate(first, last); err != nil {
 		return err
+	}
+	if u.early != nil {
+		return u.Tree.follow(dir, u.early)
 	}
 	if err := Delegate(dir, first); err != nil {
 		return err

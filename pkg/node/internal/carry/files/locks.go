@@ -16,7 +16,7 @@ import (
 )
 
 // Locks is the unit for file locks and leases. CRIU takes POSIX locks and then closes the descriptors with which it has mapped
-// files, which releases the locks on those files.
+// files, which releases the locks on those files. Twins get all their locks from the unit.
 type Locks struct{ Held []lock }
 
 type lock struct {
@@ -115,19 +115,15 @@ func (u *Locks) Restore(g *carry.Guest, stage carry.Stage) error {
 	for i := range have {
 		have[i].file, have[i].owner = "", ""
 	}
-	lost := slices.DeleteFunc(slices.Clone(u.Held), func(l lock) bool { return l.Kind != "POSIX" || slices.Contains(have, l) })
+	lost := slices.DeleteFunc(slices.Clone(u.Held), func(l lock) bool { return l.Kind == "LEASE" || slices.Contains(have, l) })
 	if err != nil || len(lost) == 0 {
 		return err
 	}
 	return inject.Run(g, func(s *inject.Session) error {
 		for _, l := range lost {
-			request := unix.Flock_t{Type: unix.F_RDLCK, Start: l.Start, Len: l.Len}
-			if l.Mode == "WRITE" {
-				request.Type = unix.F_WRLCK
-			}
 			t, err := s.Task(l.Ref.PID)
 			if err == nil {
-				err = t.Do(unix.SYS_FCNTL, l.Ref.FD, unix.F_SETLK, inject.Bytes(&request))
+				err = l.take(t)
 			}
 			if err != nil {
 				return fmt.Errorf("lock %v: %w", l.Ref, err)
@@ -135,6 +131,20 @@ func (u *Locks) Restore(g *carry.Guest, stage carry.Stage) error {
 		}
 		return nil
 	})
+}
+
+func (l lock) take(t *inject.Task) error {
+	request, whole := unix.Flock_t{Type: unix.F_RDLCK, Start: l.Start, Len: l.Len}, unix.LOCK_SH
+	if l.Mode == "WRITE" {
+		request.Type, whole = unix.F_WRLCK, unix.LOCK_EX
+	}
+	switch l.Kind {
+	case "FLOCK":
+		return t.Do(unix.SYS_FLOCK, l.Ref.FD, whole|unix.LOCK_NB)
+	case "OFDLCK":
+		return t.Do(unix.SYS_FCNTL, l.Ref.FD, unix.F_OFD_SETLK, inject.Bytes(&request))
+	}
+	return t.Do(unix.SYS_FCNTL, l.Ref.FD, unix.F_SETLK, inject.Bytes(&request))
 }
 
 // Inventory implements [carry.Lister].

@@ -25,6 +25,13 @@ func (t *Task) Become(id Identity) error {
 			}
 		}
 		t.original = &Identity{Groups: string(groups)}
+		if t.twin { // it may not be root
+			uid, err := t.Call(unix.SYS_GETEUID)
+			gid, failed := t.Call(unix.SYS_GETEGID)
+			if t.original.UID, t.original.GID = uid, gid; err != nil || failed != nil {
+				return errors.Join(err, failed)
+			}
+		}
 		t.identity = t.original
 	}
 	if *t.identity == id {

@@ -28,6 +28,7 @@ type Task struct {
 	tracee             carry.Tracee
 	scratch            uintptr
 	channel            *channel
+	twin               bool
 	identity, original *Identity // nil until Become
 }
 
@@ -55,7 +56,16 @@ func (s *Session) Task(pid int) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Task{Process: p}
+	return s.Of(p)
+}
+
+// Of is [Session.Task] for a process that is known already.
+func (s *Session) Of(p *carry.Process) (t *Task, err error) {
+	pid := p.PID
+	if t = s.tasks[pid]; t != nil {
+		return t, nil
+	}
+	t = &Task{Process: p, twin: s.guest.Tracer != nil}
 	if s.guest.Tracer != nil {
 		t.tracee = s.guest.Tracer(p.Host)
 	} else if t.tracee, err = ptrace.Attach(p.Host); err != nil {
@@ -64,6 +74,11 @@ func (s *Session) Task(pid int) (*Task, error) {
 	s.tasks[pid] = t
 	t.scratch, err = t.tracee.Call(unix.SYS_MMAP, 0, scratchSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS, 0, 0)
 	return t, err
+}
+
+// Thread is for calls of another thread of the process, and for nothing else.
+func (t *Task) Thread(tracee carry.Tracee) *Task {
+	return &Task{Process: t.Process, tracee: tracee, scratch: t.scratch}
 }
 
 func (t *Task) detach() error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -65,6 +66,17 @@ func (u *DeadPeers) Save(g *carry.Guest) error {
 		}
 		return err
 	})
+}
+
+// Since implements [carry.Follower]. An old client loses its peer when the twins close that.
+func (u *DeadPeers) Since(early carry.Unit, made func(carry.Ref) bool) error {
+	for _, c := range early.(*DeadPeers).Clients {
+		if !slices.Contains(u.Clients, c) {
+			return fmt.Errorf("%v is no longer connected to a closed socket", c.Ref)
+		}
+	}
+	u.Clients = slices.DeleteFunc(u.Clients, func(c client) bool { return !made(c.Ref) })
+	return nil
 }
 
 // Restore implements [carry.Restorer].

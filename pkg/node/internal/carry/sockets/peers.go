@@ -2,6 +2,7 @@ package sockets
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -141,6 +142,17 @@ func (u *Peers) pair(ends map[uint32]end, rows []nlmsg.Message) {
 		}
 		u.Connections = append(u.Connections, connection{typ, [2]end{a, b}})
 	}
+}
+
+// Since implements [carry.Follower]. A connection keeps its credentials for life.
+func (u *Peers) Since(early carry.Unit, made func(carry.Ref) bool) error {
+	old := func(c connection) bool { return !made(c.Ends[0].Ref) && !made(c.Ends[1].Ref) }
+	reset := func(c connection) bool { return c.Ends[0].Reset || c.Ends[1].Reset }
+	if slices.ContainsFunc(early.(*Peers).Connections, reset) || slices.ContainsFunc(u.Connections, func(c connection) bool { return old(c) && reset(c) }) {
+		return errors.New("a unix connection was reset")
+	}
+	u.Connections = slices.DeleteFunc(u.Connections, old)
+	return nil
 }
 
 // intact tells whether CRIU has restored the socket as it was.

@@ -1,0 +1,170 @@
+/* Files that are opened, closed and replaced. */
+#include "twins.h"
+#include <linux/aio_abi.h>
+#include <linux/netlink.h>
+#include <sys/file.h>
+#include <sys/inotify.h>
+#include <sys/signalfd.h>
+
+FIXTURE(fits_new_files)
+{
+	int fd, dir, counter, set, timer, signals, pipes[2], fifo, moved[2], pidfd;
+	struct signalfd_siginfo signal;
+	struct epoll_event fired[2];
+	char *copy, *view, c;
+	eventfd_t count;
+	sigset_t mask;
+
+	SYS(pipe(moved));
+	early();
+	fd = file("f", 3, 'f');
+	SYS(lseek(fd, 5, SEEK_SET));
+	copy = map(2, MAP_PRIVATE, fd, 0), view = map(3, MAP_SHARED, fd, 0);
+	copy[0] = 'c';
+	SYS(mprotect(copy, PAGE, PROT_READ));
+	dir = SYS(open(".", O_PATH));
+	counter = SYS(eventfd(4, EFD_NONBLOCK)), set = SYS(epoll_create1(EPOLL_CLOEXEC)), timer = SYS(timerfd_create(CLOCK_MONOTONIC, 0));
+	SYS(timerfd_settime(timer, 0, &(struct itimerspec){ .it_value.tv_sec = 1000 }, NULL));
+	sigemptyset(&mask), sigaddset(&mask, SIGUSR1), sigprocmask(SIG_BLOCK, &mask, NULL);
+	signals = SYS(signalfd(-1, &mask, 0));
+	pidfd = SYS(syscall(SYS_pidfd_open, getpid(), 0));
+	SYS(pipe2(pipes, O_NONBLOCK));
+	SYS(fcntl(pipes[0], F_SETPIPE_SZ, 64 * PAGE));
+	put(pipes[1], "piped");
+	SYS(close(pipes[1]));
+	SYS(mkfifo("fifo", 0600));
+	put(fifo = SYS(open("fifo", O_RDWR)), "queued");
+	put(moved[1], "moved");
+	SYS(dup2(moved[0], 90) | close(moved[0]));
+	watch(set, EPOLL_CTL_ADD, counter, 1);
+	watch(set, EPOLL_CTL_ADD, timer, 2);
+	last();
+	view[PAGE] = 'v';
+	CHECK(lseek(fd, 0, SEEK_CUR) == 5 && pread(fd, &c, 1, PAGE) == 1 && c == 'v' && copy[0] == 'c' && copy[1] == 'f' && !faccessat(dir, "f", F_OK, 0));
+	CHECK(epoll_wait(set, fired, 2, 0) == 1 && fired[0].data.u64 == 1 && !eventfd_read(counter, &count) && count == 4 && eventfd_read(counter, &count));
+	CHECK(!syscall(SYS_pidfd_send_signal, pidfd, SIGUSR1, NULL, 0) && read(signals, &signal, sizeof signal) > 0 && signal.ssi_signo == SIGUSR1);
+	CHECK(fcntl(pipes[0], F_GETPIPE_SZ) == 64 * PAGE && got(pipes[0], "piped") && got(pipes[0], "") && got(fifo, "queued") && got(90, "moved"));
+}
+
+FIXTURE(fits_memfds)
+{
+	int old = SYS(memfd_create("old", 0)), sealed;
+	char *view;
+
+	put(old, "old");
+	early();
+	view = map(1, MAP_SHARED, old, 0);
+	put(sealed = SYS(memfd_create("sealed", MFD_ALLOW_SEALING)), "sealed");
+	SYS(fcntl(sealed, F_ADD_SEALS, F_SEAL_WRITE) | lseek(sealed, 4, SEEK_SET));
+	last();
+	CHECK(pwrite(old, "n", 1, 0) == 1 && !strcmp(view, "nld") && got(sealed, "ed") && fcntl(sealed, F_GET_SEALS) == F_SEAL_WRITE);
+}
+
+/* Both dumps name the same path. */
+FIXTURE(fits_replaced_file)
+{
+	int fd = file("f", 1, 'o');
+	char c;
+
+	early();
+	SYS(unlink("f"));
+	SYS(mkdir("f", 0700)); /* so that the copy cannot take the new file for the old one */
+	SYS(dup2(file("f/g", 1, 'n'), fd));
+	SYS(close(fd + 1));
+	SYS(rename("f/g", "g"));
+	SYS(rmdir("f"));
+	SYS(rename("g", "f"));
+	last();
+	SYS(pwrite(fd, "x", 1, 1));
+	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'n' && pread(SYS(open("f", O_RDONLY)), &c, 1, 1) == 1 && c == 'x');
+}
+
+FIXTURE(fits_sockets)
+{
+	int listener = bound(SOCK_STREAM, "/tmp/twins.stream", 0), log = bound(SOCK_DGRAM, "/tmp/twins.log", 0), pair[2], halved[2], client, server, sender, named, udp, tcp, netlink;
+	struct sockaddr_nl at = { AF_NETLINK, 0, 4711 };
+	struct address name = { .size = sizeof name.storage };
+	struct ucred peer;
+	socklen_t size = sizeof peer;
+
+	SYS(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, pair) | socketpair(AF_UNIX, SOCK_STREAM, 0, halved));
+	put(pair[0], "old"), put(halved[0], "read");
+	early();
+	CHECK(got(pair[1], "old") && got(halved[1], "read"));
+	put(pair[0], "one"), put(pair[0], "two"), put(halved[1], "bye");
+	SYS(close(halved[1]));
+	client = connected(SOCK_STREAM, "/tmp/twins.stream", 0), server = accepted(listener);
+	set_option(client, SOL_SOCKET, SO_SNDBUF, 20000);
+	sender = connected(SOCK_DGRAM, "/tmp/twins.log", 0), named = bound(SOCK_DGRAM, "/tmp/twins.named", 0);
+	udp = bound(SOCK_DGRAM, "127.0.0.1", 0), tcp = bound(SOCK_STREAM, "127.0.0.1", 0);
+	put(connected(SOCK_DGRAM, "127.0.0.1", port_of(udp)), "datagram");
+	SYS(bind(netlink = SYS(socket(AF_NETLINK, SOCK_DGRAM, NETLINK_ROUTE)), (void *)&at, sizeof at));
+	last();
+	put(sender, "logged"), put(client, "hello"), put(connected(SOCK_DGRAM, "/tmp/twins.named", 0), "named");
+	CHECK(got(pair[1], "one") && got(pair[1], "two") && got(halved[0], "bye") && got(halved[0], "") && got(log, "logged") && got(server, "hello") && got(named, "named"));
+	CHECK(!getsockopt(server, SOL_SOCKET, SO_PEERCRED, &peer, &size) && peer.pid == getpid() && peer.uid == 0 && get_option(client, SOL_SOCKET, SO_SNDBUF) == 40000);
+	CHECK(!getpeername(client, &name.any, &name.size) && !strcmp(name.un.sun_path, "/tmp/twins.stream") && got(udp, "datagram"));
+	CHECK(connected(SOCK_STREAM, "127.0.0.1", port_of(tcp)) >= 0 && get_option(netlink, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM);
+}
+
+static int locked(const char *name)
+{
+	struct flock range = { F_WRLCK };
+	int fd = SYS(open(name, O_RDWR)), whole = flock(fd, LOCK_EX | LOCK_NB) != 0;
+
+	SYS(fcntl(fd, F_OFD_GETLK, &range));
+	return whole + 2 * (range.l_type != F_UNLCK);
+}
+
+FIXTURE(fits_locks)
+{
+	int stays = file("stays", 1, 0), freed = file("freed", 1, 0), taken = file("taken", 1, 0);
+
+	SYS(flock(stays, LOCK_SH) | lockf(stays, F_LOCK, 10) | flock(freed, LOCK_EX) | lockf(freed, F_LOCK, 10));
+	early();
+	SYS(flock(freed, LOCK_UN) | lockf(freed, F_ULOCK, 10) | fcntl(taken, F_OFD_SETLK, &(struct flock){ F_RDLCK }));
+	map(1, MAP_SHARED, stays, 0);
+	last();
+	CHECK(locked("stays") == 3 && locked("freed") == 0 && locked("taken") == 2);
+}
+
+FIXTURE(fits_tmpfs)
+{
+	struct inotify_event event[4];
+	int watches = SYS(inotify_init()), gone, socket, fresh;
+	char link[8] = "";
+	struct stat st;
+
+	SYS(mkdir("tmp", 0700) | mount("tmpfs", "tmp", "tmpfs", 0, "") | chdir("tmp") | mkdir("old", 0700) | close(file("old/f", 1, 'o')) | symlink("a", "link"));
+	socket = bound(SOCK_DGRAM, "/cases/fits_tmpfs/tmp/old/socket", 0), gone = SYS(inotify_add_watch(watches, "old", IN_ATTRIB));
+	early();
+	SYS(inotify_rm_watch(watches, gone) | read(watches, event, sizeof event));
+	SYS(close(socket) | unlink("old/socket") | unlink("old/f") | rmdir("old") | unlink("link") | symlink("b", "link"));
+	SYS(mkdir("new", 0750) | chown("new", 12, 13) | close(file("new/f", 2, 'n')) | mkfifo("/dev/shm/twins.fifo", 0640));
+	fresh = SYS(inotify_add_watch(watches, "new", IN_DELETE));
+	last();
+	CHECK(access("old", F_OK) && readlink("link", link, 7) == 1 && link[0] == 'b' && !stat("new", &st) && st.st_uid == 12 && st.st_gid == 13 && st.st_mode == (S_IFDIR | 0750));
+	CHECK(all(map(2, MAP_PRIVATE, SYS(open("new/f", O_RDWR)), 0), 2, 'n') && !stat("/dev/shm/twins.fifo", &st) && S_ISFIFO(st.st_mode) && st.st_uid == 0);
+	CHECK(!unlink("new/f") && read(watches, event, sizeof event) > 0 && event->wd == fresh && event->mask == IN_DELETE);
+}
+
+static int reads_ahead(aio_context_t ring, int fd)
+{
+	char c = 0;
+	struct iocb request = { .aio_fildes = fd, .aio_buf = (long)&c, .aio_nbytes = 1 }, *list = &request;
+	struct io_event event;
+
+	return syscall(SYS_io_submit, ring, 1, &list) == 1 && syscall(SYS_io_getevents, ring, 1, 1, &event, NULL) == 1 && event.res == 1 && c == 'f';
+}
+
+FIXTURE(fits_asynchronous_io)
+{
+	int fd = file("f", 1, 'f');
+	aio_context_t ring = 0;
+
+	SYS(syscall(SYS_io_setup, 8, &ring));
+	early();
+	CHECK(reads_ahead(ring, fd));
+	last();
+	CHECK(reads_ahead(ring, fd) && reads_ahead(ring, fd));
+}
