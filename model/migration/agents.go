@@ -139,7 +139,7 @@ func (x *protocol) source(s state, i uint8) {
 				n.run(i, true)
 			}
 			h.fenced = false
-			h.try.journal, h.try.step, h.try.err = ended, srcThawed, false
+			h.try.journal, h.try.step, h.try.err, h.try.asks, h.try.thaws = ended, srcThawed, false, false, 0
 		})
 	}
 	if h.kind == frozen && !t.knows.decided() && (x.mutant == ThawOnTimeout || x.mutant == ThawOnStaleRecord && t.knows == switching && !h.cut) {
@@ -153,7 +153,7 @@ func (x *protocol) source(s state, i uint8) {
 			if h.kind != nothing && h.epoch <= t.epoch { // R6
 				n.remove(i)
 			}
-			h.try.journal, h.try.step, h.try.err = ended, srcDestroyed, false
+			h.try.journal, h.try.step, h.try.err, h.try.thaws = ended, srcDestroyed, false, 0
 		})
 	case t.knows.decided(), t.err:
 	case t.step == 0 && t.journal == begun && t.knows >= prepare:
@@ -169,15 +169,41 @@ func (x *protocol) source(s state, i uint8) {
 	case t.journal == freezing && h.kind == running && t.step == srcCopied:
 		step("freezes", func(_ *state, h *host) { h.kind, h.fenced = frozen, x.mutant != FreezeWithoutFence })
 	case t.journal == freezing && h.kind == frozen && t.step == srcCopied:
-		if !t.sent {
-			step("ships", func(n *state, h *host) {
-				h.try.sent = true
-				n.sent = t.id
-				n.newest |= wire
-			})
-			return
+		x.dumped(s, i, step)
+	case t.journal == shipped && h.kind == frozen && t.thaws > 0 && x.mutant == ThawAfterVote:
+		step("thaws for new twins", func(n *state, _ *host) { n.run(i, true) })
+	}
+}
+
+// dumped is what a frozen source does until its vote.
+func (x *protocol) dumped(s state, i uint8, step func(string, func(*state, *host))) {
+	t := &s.host[i].try
+	ship := func(what string, w word) {
+		step(what, func(n *state, h *host) {
+			h.try.sent, h.try.asks = true, w == updateDump
+			n.sent, n.word = t.id, w
+			n.newest |= wire
+		})
+	}
+	resume := func(n *state, h *host) { // R3: it will not vote for that dump
+		n.run(i, true)
+		h.try.sent, h.try.asks = false, false
+		h.try.thaws++
+	}
+	switch more := int(t.thaws) < x.limits.Thaws; {
+	case !t.sent:
+		ship("ships", finalDump)
+		if more && t.thaws == 0 {
+			step("thaws, and ships an early dump", func(n *state, h *host) { resume(n, h); n.sent, n.word = t.id, earlyDump })
+		} else if more {
+			ship("ships an update of the twins", updateDump)
 		}
-		step("votes", func(_ *state, h *host) { h.try.journal, h.try.step = shipped, srcShipped })
+	case t.asks && s.word == misfit:
+		step("thaws for new twins", resume)
+	case !t.asks || s.word == fit:
+		step("votes", func(n *state, h *host) {
+			h.try.journal, h.try.step, h.try.asks, n.word = shipped, srcShipped, false, finalDump
+		})
 	}
 }
 
@@ -218,7 +244,7 @@ func (x *protocol) target(s state, i uint8) {
 	case t.knows == aborting, t.knows == failed:
 		step("discards", func(n *state, h *host) {
 			h.try.journal, h.try.step, h.try.err = ended, tgtDiscarded, false
-			h.files, h.images, h.held = false, false, false
+			h.files, h.images, h.held, h.twins = false, false, false, false
 			n.newest &^= at(stagedFiles, i) | at(imagesMemory, i)
 		})
 	case t.knows.decided(), t.err:
@@ -231,8 +257,23 @@ func (x *protocol) target(s state, i uint8) {
 			h.try.step = tgtPrepared
 		})
 	case t.journal == begun && t.step == tgtPrepared && !h.files && s.sent != 0 && (s.sent == t.id || x.mutant == AcceptAnyStream):
+		if s.word != finalDump {
+			step("holds twins of that dump, and no others", func(n *state, h *host) {
+				if h.twins, n.sent = true, 0; n.word == updateDump {
+					n.word = misfit
+				}
+				n.newest &^= wire
+			})
+		}
+		if s.word == earlyDump || s.word == updateDump && !h.twins {
+			return
+		}
 		step("takes everything in", func(n *state, h *host) {
-			h.files, h.images = true, true
+			if h.files, h.images = true, true; n.word == updateDump {
+				n.word = fit
+			} else {
+				h.twins = false
+			}
 			if n.newest&wire != 0 {
 				n.newest |= at(stagedFiles, i) | at(imagesMemory, i)
 			}
@@ -241,7 +282,7 @@ func (x *protocol) target(s state, i uint8) {
 		})
 	case t.journal == begun && h.files && t.knows == switching, t.journal == staged && h.images && !h.held && t.knows == switching:
 		step("restores, holds and votes", func(_ *state, h *host) {
-			h.held, h.try.journal, h.try.step = true, staged, tgtHeld
+			h.held, h.twins, h.try.journal, h.try.step = true, false, staged, tgtHeld
 		})
 	case t.journal == staged && !h.images:
 		step("has lost its images", func(_ *state, h *host) { h.try.err = true })

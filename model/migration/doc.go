@@ -7,6 +7,8 @@
 //	masters: record ---- directive ----> what an agent knows       messages may be late: an agent acts on what it heard last
 //	         heard <---- report -------- host, copy, attempt
 //
+// In a stand-by restore the source thaws after an early dump, and after one that does not fit the target's twins. The target then holds new twins.
+//
 // After every transition these must hold:
 //
 //	I1  at most one copy answers: its tasks run, or are frozen without their network being cut off

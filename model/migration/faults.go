@@ -67,9 +67,9 @@ func (s *state) restartAgent(i uint8, m Mutant) {
 	if h.held && s.believed(i) {
 		s.lost = true // what was to be released: the images are never restored again (R9)
 	}
-	h.held, h.leased, h.view = false, false, view{}
+	h.held, h.twins, h.leased, h.view = false, false, false, view{}
 	t := &h.try
-	t.knows, t.closed, t.err, t.sent = none, false, false, false
+	t.knows, t.closed, t.err, t.sent, t.asks, t.thaws = none, false, false, false, false, 0
 	if t.journal == ended {
 		return // the last step is in the journal
 	}

@@ -6,6 +6,7 @@ import "github.com/vzcluster/vzcluster/model/search"
 type Limits struct {
 	Migrations int // at most: the second one goes back
 	Faults     int // at most, in all
+	Thaws      int // at most, in each migration, between the dumps of a stand-by restore
 }
 
 // protocol is the one that is searched: as it is, or without one of its rules.

@@ -16,6 +16,7 @@ const (
 	ThawOnTimeout               // R3: the source thaws when it has waited for long enough
 	ThawOnStaleRecord           // R3: the source thaws because the record, as it knows it, does not say committed
 	ThawAtRestart               // R3: a restarted agent thaws what it finds frozen
+	ThawAfterVote               // R3: the source thaws for new twins although it has voted
 	VoteWithoutAttempt          // R4: a vote does not say for which attempt
 	AcceptAnyStream             // R7: the target takes a stream of another attempt in
 	AttemptNotJournalled        // R7: the agent writes nothing down
@@ -52,5 +53,5 @@ func (x *protocol) mutateChange(ch *migrate.Change, m cluster.Migration, d decis
 const rollBack cluster.Phase = "roll back"
 
 func (m Mutant) String() string {
-	return [...]string{"NoMutant", "ReleaseWhenHeld", "DestroyWhenShipped", "ThawOnTimeout", "ThawOnStaleRecord", "ThawAtRestart", "VoteWithoutAttempt", "AcceptAnyStream", "AttemptNotJournalled", "RestoreAfterRelease", "RollBackAfterCommit", "FreezeWithoutFence", "CommitOnStoredVote", "CommitOnOneVote", "EpochDuringMigration"}[m]
+	return [...]string{"NoMutant", "ReleaseWhenHeld", "DestroyWhenShipped", "ThawOnTimeout", "ThawOnStaleRecord", "ThawAtRestart", "ThawAfterVote", "VoteWithoutAttempt", "AcceptAnyStream", "AttemptNotJournalled", "RestoreAfterRelease", "RollBackAfterCommit", "FreezeWithoutFence", "CommitOnStoredVote", "CommitOnOneVote", "EpochDuringMigration"}[m]
 }

@@ -79,7 +79,7 @@ type journalled uint8
 const (
 	noJournal journalled = iota
 	begun
-	freezing // source, from here on only the verdict thaws
+	freezing // source, from here on only the verdict thaws, or a dump that it will not vote for
 	shipped  // source, its vote
 	staged   // target, everything is here
 	releasing
@@ -95,6 +95,8 @@ type attempt struct {
 	step    uint8 // as reported; lost with the agent
 	err     bool  // wish to abort; lost with the agent
 	sent    bool  // source: everything; lost with the agent
+	asks    bool  // source: it waits for the word whether the twins fit; lost with the agent
+	thaws   uint8 // source: so far; lost with the agent
 	knows   phase // the record's phase as last heard; lost with the agent
 	closed  bool
 }
@@ -126,6 +128,7 @@ type host struct {
 	files  bool // the attempt's staging directory is complete
 	images bool // the attempt's memory images are there
 	held   bool // restored, before the first instruction
+	twins  bool // likewise, but from a dump after which the container has run
 	view   view
 }
 
@@ -143,6 +146,18 @@ type heard struct {
 	gen   uint8
 	stage bool
 }
+
+// word is what the agents tell each other of a dump.
+type word uint8
+
+// The source says the first three with a dump, and the target answers an update with one of the others.
+const (
+	finalDump word = iota
+	earlyDump
+	updateDump
+	fit
+	misfit
+)
 
 // place is where files or memory can be.
 type place uint16
@@ -173,6 +188,7 @@ type state struct {
 	host   [hosts]host
 	lost   bool  // memory went with a host, or with the agent that was about to release it: a cold start is right
 	sent   uint8 // the attempt whose files and images are on the wire; 0: none
+	word   word  // the last one about them
 	faults uint8 // that may still come
 
 	broken violation // found by the transition that led here; for ever
@@ -222,7 +238,8 @@ func (s *state) settled() bool {
 	}
 	o := &s.host[s.rec.owner]
 	return o.kind == running && !o.fenced && o.epoch == s.rec.epoch && s.host[other(s.rec.owner)].kind == nothing &&
-		s.host[0].try.id == 0 && s.host[1].try.id == 0 && !s.host[0].files && !s.host[1].files && !s.host[0].held && !s.host[1].held
+		s.host[0].try.id == 0 && s.host[1].try.id == 0 && !s.host[0].files && !s.host[1].files && !s.host[0].held && !s.host[1].held &&
+		!s.host[0].twins && !s.host[1].twins
 }
 
 // check returns the invariant that does not hold, empty if all do.
@@ -255,8 +272,8 @@ func (s state) String() string {
 	fmt.Fprintf(&b, "container: host %d epoch %d gen %d; migration %d from %d: %v closed %v steps %d/%d errors %v/%v; newest %b", r.owner, r.epoch, r.runGen,
 		r.migration, r.source, r.phase, r.closed, r.from, r.to, r.fromError, r.toError, s.newest)
 	for i, h := range s.host {
-		fmt.Fprintf(&b, "\n    host %d: boot %d cut %v leased %v copy %v epoch %d gen %d fenced %v; attempt %+v files %v images %v held %v; view %+v; heard %+v",
-			i, h.boot, h.cut, h.leased, h.kind, h.epoch, h.runGen, h.fenced, h.try, h.files, h.images, h.held, h.view, s.heard[i])
+		fmt.Fprintf(&b, "\n    host %d: boot %d cut %v leased %v copy %v epoch %d gen %d fenced %v; attempt %+v files %v images %v held %v twins %v; view %+v; heard %+v",
+			i, h.boot, h.cut, h.leased, h.kind, h.epoch, h.runGen, h.fenced, h.try, h.files, h.images, h.held, h.twins, h.view, s.heard[i])
 	}
 	return b.String()
 }
