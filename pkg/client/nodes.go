@@ -67,6 +67,11 @@ func maintain[Req Keyed](ctx context.Context, c *Client, m Method[Req, *vzpb.Mai
 			return nil, err
 		}
 	}
+	if o != nil && o.Standby != nil {
+		if err := c.RequireFormat(ctx, cluster.Format6, "standby"); err != nil {
+			return nil, err
+		}
+	}
 	begun, err := SubmitRecord[cluster.MaintenanceStatus](ctx, c, m, req)
 	if err == nil && !begun.State.Open() {
 		err = MaintenanceError(begun.Maintenance)

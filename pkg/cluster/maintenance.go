@@ -78,6 +78,15 @@ type MaintenanceOptions struct {
 	Throttle bool `json:"throttle,omitempty"`
 	// IgnoreHealth: it neither waits for health checks nor pauses for their results. Since [Format6].
 	IgnoreHealth bool `json:"ignore_health,omitempty"`
+	// Twins is [Migration.Twins] for each live move. Since [Format6].
+	Twins *bool `json:"twins,omitempty"`
+}
+
+func (o MaintenanceOptions) clone() MaintenanceOptions {
+	if o.Overrides = maps.Clone(o.Overrides); o.Twins != nil {
+		o.Twins = new(*o.Twins)
+	}
+	return o
 }
 
 // Validate returns an [InvalidError] for the first bad option.
@@ -184,7 +193,7 @@ func (m Maintenance) Count(states ...MoveState) (n int) {
 func (m Maintenance) Clone() Maintenance {
 	m.Nodes, m.Warnings, m.Moves, m.Starts = slices.Clone(m.Nodes), slices.Clone(m.Warnings), slices.Clone(m.Moves), slices.Clone(m.Starts)
 	m.Gateways, m.WarningDiagnostics = slices.Clone(m.Gateways), slices.Clone(m.WarningDiagnostics)
-	m.Options.Overrides = maps.Clone(m.Options.Overrides)
+	m.Options = m.Options.clone()
 	for i := range m.Moves {
 		m.Moves[i].Tried = slices.Clone(m.Moves[i].Tried)
 	}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -36,7 +35,7 @@ type Rolling struct {
 
 // Clone returns a deep copy.
 func (r Rolling) Clone() Rolling {
-	r.Nodes, r.Options.Overrides = slices.Clone(r.Nodes), maps.Clone(r.Options.Overrides)
+	r.Nodes, r.Options = slices.Clone(r.Nodes), r.Options.clone()
 	r.Plans = slices.Clone(r.Plans)
 	return r
 }

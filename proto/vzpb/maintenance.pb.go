@@ -108,6 +108,7 @@ type MaintenanceOptions struct {
 	NoRetain      bool                   `protobuf:"varint,12,opt,name=no_retain,json=noRetain,proto3" json:"no_retain,omitempty"`             // an evacuated node keeps no copies for the way back
 	NoThrottle    bool                   `protobuf:"varint,13,opt,name=no_throttle,json=noThrottle,proto3" json:"no_throttle,omitempty"`       // no container gets less CPU time to meet the downtime goal. Before store format 5 none does
 	IgnoreHealth  bool                   `protobuf:"varint,14,opt,name=ignore_health,json=ignoreHealth,proto3" json:"ignore_health,omitempty"` // do not pause for a guest that a move has left unhealthy. Before store format 6 no job does
+	Standby       *bool                  `protobuf:"varint,15,opt,name=standby,proto3,oneof" json:"standby,omitempty"`                         // as in MigrateRequest, for each live move. Since store format 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +237,13 @@ func (x *MaintenanceOptions) GetNoThrottle() bool {
 func (x *MaintenanceOptions) GetIgnoreHealth() bool {
 	if x != nil {
 		return x.IgnoreHealth
+	}
+	return false
+}
+
+func (x *MaintenanceOptions) GetStandby() bool {
+	if x != nil && x.Standby != nil {
+		return *x.Standby
 	}
 	return false
 }
@@ -880,7 +888,7 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +
 	"\bfallback\x18\x03 \x01(\tR\bfallback\x12\x1f\n" +
 	"\vdeadline_ns\x18\x04 \x01(\x03R\n" +
-	"deadlineNs\"\xa3\x04\n" +
+	"deadlineNs\"\xce\x04\n" +
 	"\x12MaintenanceOptions\x12\x1a\n" +
 	"\bfallback\x18\x01 \x01(\tR\bfallback\x12F\n" +
 	"\toverrides\x18\x02 \x03(\v2(.vz.v1.MaintenanceOptions.OverridesEntryR\toverrides\x12&\n" +
@@ -899,10 +907,13 @@ const file_maintenance_proto_rawDesc = "" +
 	"\tno_retain\x18\f \x01(\bR\bnoRetain\x12\x1f\n" +
 	"\vno_throttle\x18\r \x01(\bR\n" +
 	"noThrottle\x12#\n" +
-	"\rignore_health\x18\x0e \x01(\bR\fignoreHealth\x1a<\n" +
+	"\rignore_health\x18\x0e \x01(\bR\fignoreHealth\x12\x1d\n" +
+	"\astandby\x18\x0f \x01(\bH\x00R\astandby\x88\x01\x01\x1a<\n" +
 	"\x0eOverridesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
+	"\n" +
+	"\b_standby\"\xb6\x01\n" +
 	"\x0fEvacuateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x123\n" +
@@ -1007,6 +1018,7 @@ func file_maintenance_proto_init() {
 		return
 	}
 	file_access_proto_init()
+	file_maintenance_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -56,6 +56,9 @@ With --rehearse each planned move is run up to just before its commit, and nothi
 					return err
 				}
 			}
+			if err := migration.CheckStandby(cmd.Context(), a, req.Options.Standby); err != nil {
+				return err
+			}
 			if rehearse {
 				return migration.RehearsalError(true, submitMaintenance(cmd.Context(), a, &o, vzpb.ClusterClient.RehearseEvacuation, req))
 			}

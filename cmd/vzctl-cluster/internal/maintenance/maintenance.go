@@ -47,6 +47,7 @@ func maintenanceFlags(f *pflag.FlagSet, defaultFallback cluster.Fallback) *vzpb.
 	f.Var(app.DurationFlag(&o.MaxDowntimeNs), "max-downtime", "do not freeze a container whose downtime is expected to be longer")
 	f.Var(app.SizeFlag(&o.Bwlimit), "bwlimit", "bytes per second for all moves together")
 	f.VarPF(negated{&o.NoThrottle}, "throttle", "", migration.ThrottleHelp).NoOptDefVal = "true"
+	migration.StandbyFlag(f, &o.Standby)
 	f.Int32Var(&o.Parallel, "parallel", 0, "at most `N` moves at a time (default: as many as the cluster's migration limits allow)")
 	f.Var(app.DurationFlag(&o.DeadlineNs), "deadline", "cancel the moves that have not finished after this time")
 	f.BoolVar(&o.KeepSessions, "keep-sessions", false, "treat open exec and enter sessions as blockers instead of closing them")

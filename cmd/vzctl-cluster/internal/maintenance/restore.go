@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/migration"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -35,6 +36,9 @@ Exit code 8: the node is in service, but some containers did not return; the com
 				if on, _ := cmd.Flags().GetBool(mode); on {
 					req.Mode = mode
 				}
+			}
+			if err := migration.CheckStandby(cmd.Context(), a, req.Options.Standby); err != nil {
+				return err
 			}
 			req.OpKey, req.Node, req.DryRun = o.Key(), args[0], o.DryRun
 			return notANode(submitMaintenance(cmd.Context(), a, &o, vzpb.ClusterClient.RestoreNode, req), args[0])

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/migration"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -96,7 +97,10 @@ func beginRolling(ctx context.Context, a *app.Invocation, req *vzpb.StartRolling
 		Evacuations []cluster.Maintenance `json:"evacuations"`
 	}
 	var resp *vzpb.RollingResponse
-	var err error
+	err := migration.CheckStandby(ctx, a, req.Options.Standby)
+	if err != nil {
+		return doc.Rolling, err
+	}
 	if dryRun {
 		resp, err = client.Query(ctx, a.API().Untimed(), vzpb.ClusterClient.PlanRolling, req)
 	} else {

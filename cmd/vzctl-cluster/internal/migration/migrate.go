@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
@@ -24,7 +26,7 @@ import (
 func MigrateCommand(a *app.Invocation) *cobra.Command {
 	var o app.Order
 	var which follow.Selection
-	var cancel, rehearse, standby bool
+	var cancel, rehearse bool
 	req := &vzpb.MigrateRequest{Mode: cluster.ModeAuto}
 	cmd := &cobra.Command{
 		Use:   "migrate " + follow.SelectionUse + " [--to NODE]",
@@ -64,11 +66,8 @@ A migration waits in phase pending, with the container running, until both nodes
 					return err
 				}
 			}
-			if cmd.Flags().Changed("standby") {
-				if err := a.API().RequireFormat(cmd.Context(), cluster.Format6, "--standby"); err != nil {
-					return err
-				}
-				req.Standby = &standby
+			if err := CheckStandby(cmd.Context(), a, req.Standby); err != nil {
+				return err
 			}
 			if which.Given() || len(names) > 1 {
 				return migrateAll(cmd.Context(), a, &o, rehearse, which.Request(&o, names, &vzpb.RunBatchRequest{Migrate: req}))
@@ -99,7 +98,7 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.BoolVar(&req.CloseSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
 	req.Throttle = f.Bool("throttle", true, ThrottleHelp)
 	f.BoolVar(&req.Audit, "audit", false, AuditHelp)
-	f.BoolVar(&standby, "standby", false, "restore the processes on the target while the container runs, so that sleeping ones add little to the downtime")
+	StandbyFlag(f, &req.Standby)
 	f.BoolVar(&rehearse, "rehearse", false, "do everything up to just before the commit, then abort, and print the downtime; exit code 0 if it would have moved")
 	which.Register(cmd)
 	o.RegisterWait(f, 0)
@@ -110,6 +109,24 @@ A migration waits in phase pending, with the container running, until both nodes
 const ThrottleHelp = "give a container less CPU time if pre-copy would miss the downtime goal; --throttle=false turns that off"
 
 const AuditHelp = "compare all that the kernel shows of the frozen source and the restored target, and abort on a difference; lengthens the downtime"
+
+// StandbyFlag leaves order nil unless the flag is given.
+func StandbyFlag(f *pflag.FlagSet, order **bool) {
+	f.BoolFunc("standby", "restore the processes on the target while the container runs, so that sleeping ones add little to the downtime; "+
+		"--standby=false turns that off (default: as the source's agent is set)", func(v string) error {
+		on, err := strconv.ParseBool(v)
+		*order = &on
+		return err
+	})
+}
+
+// CheckStandby fails if the masters would ignore the order.
+func CheckStandby(ctx context.Context, a *app.Invocation, order *bool) error {
+	if order == nil {
+		return nil
+	}
+	return a.API().RequireFormat(ctx, cluster.Format6, "--standby")
+}
 
 // migrate orders one migration and follows it as o says.
 func migrate(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.MigrateRequest, rehearse bool, name string) (Doc, error) {

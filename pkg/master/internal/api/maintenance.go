@@ -49,6 +49,12 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 			return o, err
 		}
 	}
+	if in != nil && in.Standby != nil {
+		if err := record.RequireFormat(st, cluster.Format6, "--standby"); err != nil {
+			return o, err
+		}
+		o.Twins = new(*in.Standby)
+	}
 	if err := o.Validate(); err != nil || len(o.Relax) == 0 {
 		return o, rpcerr.ToStatus(err)
 	}

@@ -106,7 +106,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 	case mv.Fallback == cluster.FallbackRestart:
 		req.Mode = cluster.ModeRestart
 	default:
-		req.MaxDowntime, req.Audit, req.Throttle = o.MaxDowntime, o.Audit, o.Throttle
+		req.MaxDowntime, req.Audit, req.Throttle, req.Twins = o.MaxDowntime, o.Audit, o.Throttle, o.Twins
 	}
 	r.tx.Unplan(c.CTID)
 	if req.Target = mv.To; r.job.Kind == cluster.Evacuation {

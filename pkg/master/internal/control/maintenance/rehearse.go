@@ -87,7 +87,7 @@ func (r *run) rehearse(mv *cluster.PlannedMove, bandwidth uint64) (cluster.Migra
 	o := r.job.Options
 	req := migration.Request{Target: mv.To, BWLimit: bandwidth, Job: JobID(r.job.ID), Audit: o.Audit, Rehearse: true}
 	if !stopped(c) {
-		req.MaxDowntime, req.Throttle = o.MaxDowntime, o.Throttle
+		req.MaxDowntime, req.Throttle, req.Twins = o.MaxDowntime, o.Throttle, o.Twins
 	}
 	defer r.tx.Relax(cluster.RuleKinds())() // the plan keeps them, but only once all its moves are made
 	m, err := r.ctl.Mover.Enqueue(r.tx, c, req, r.now)
