@@ -31,6 +31,19 @@ type Prediction struct {
 	Guess bool `json:"guess,omitempty"`
 	// Ways are what each way of moving it live would cost, the safest first.
 	Ways []WayCost `json:"ways,omitempty"`
+	// Twins is for a stand-by restore; Base, Factor and Margin are those of a move without. Stored from [Format6] on.
+	Twins TwinsPrediction `json:"twins,omitzero"`
+}
+
+// TwinsPrediction is what past migrations say of a stand-by restore.
+type TwinsPrediction struct {
+	// Likely: the source is expected to make twins, and [Prediction.Frozen] counts with them.
+	Likely bool `json:"likely,omitempty"`
+	// Misfits: the container's last moves that began with twins have ended without.
+	Misfits bool `json:"misfits,omitempty"`
+	// Factor and Margin are those of [Prediction] for a freeze with twins. 0: no move has had any, and those hold.
+	Factor float64 `json:"factor,omitempty"`
+	Margin float64 `json:"margin,omitempty"`
 }
 
 // WayCost is what one way of moving a container, which is a mode, is expected to cost.

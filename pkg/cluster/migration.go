@@ -124,6 +124,8 @@ type FreezeWork struct {
 	State    time.Duration `json:"state"`              // for tasks, mappings, descriptors and mounts
 	Memory   time.Duration `json:"memory,omitempty"`   // for memory that is compared or copied even if nothing writes to it
 	Transfer time.Duration `json:"transfer,omitempty"` // for the last changes, and for deleted open files
+	// Twinned takes the place of State in a freeze with twins; 0: none were considered. Stored from [Format6] on.
+	Twinned time.Duration `json:"twinned,omitempty"`
 }
 
 // PreCopy lists the rounds that were sent while the container ran.

@@ -53,7 +53,19 @@ type NodeInfo struct {
 	Repositories []string `json:"repositories,omitempty"`
 	// Replicas: the agent follows [ReplicaOrders]. Since [Format5].
 	Replicas bool `json:"replicas,omitempty"`
+	// Twins is empty if its agent or CRIU knows no stand-by restore. Since [Format6].
+	Twins TwinsPolicy `json:"twins,omitempty"`
 }
+
+// TwinsPolicy says which pre-copies from a node are stand-by restores, unless [Migration.Twins] says.
+type TwinsPolicy string
+
+// The policies.
+const (
+	TwinsNever  TwinsPolicy = "never"
+	TwinsAuto   TwinsPolicy = "auto" // those that it pays for
+	TwinsAlways TwinsPolicy = "always"
+)
 
 // Node is the record of one host.
 type Node struct {

@@ -82,7 +82,9 @@ func (s *Source) introduceTarget() {
 
 // countWork finds what a freeze would have to do besides the transfer. Only the count before the freeze has to succeed.
 func (s *Source) countWork(ctx context.Context) (err error) {
-	s.takeCensus()
+	if s.takeCensus(); s.twinned() {
+		s.countAwake(ctx)
+	}
 	if c, ok := carrierOf(s.cfg.Engine); ok {
 		s.unlinked, err = c.UnlinkedBytes(ctx, s.attempt)
 	}

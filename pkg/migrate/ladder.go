@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -193,15 +194,23 @@ func worst(m cluster.Migration, expected time.Duration) time.Duration {
 	return expected
 }
 
+// worst does that for the coming freeze.
+func (s *Source) worst(m cluster.Migration, expected time.Duration) time.Duration {
+	if s.twinned() {
+		m.Predicted.Margin = cmp.Or(m.Predicted.Twins.Margin, m.Predicted.Margin)
+	}
+	return worst(m, expected)
+}
+
 // tooLong refuses the freeze for what is expected of it.
 func (s *Source) tooLong(m cluster.Migration) error {
-	return s.nameUnlinked(&TooLongError{Expected: worst(m, s.stats.Expected), Limit: s.ladder.bound(), Base: worst(m, s.base(m)),
-		Dirty: float64(s.stats.MemoryDirty), Throttled: m.Throttle, Guess: m.Predicted.Guess, Goal: m.KeepGoal})
+	return s.nameTwins(s.nameUnlinked(&TooLongError{Expected: s.worst(m, s.stats.Expected), Limit: s.ladder.bound(), Base: s.worst(m, s.base(m)),
+		Dirty: float64(s.stats.MemoryDirty), Throttled: m.Throttle, Guess: m.Predicted.Guess, Goal: m.KeepGoal}))
 }
 
 // withinReach refuses a container whose fixed work alone exceeds a strict limit.
 func (s *Source) withinReach(m cluster.Migration) error {
-	if s.expect(m, 0); s.ladder.strict && worst(m, s.stats.Expected) > s.ladder.limit {
+	if s.expect(m, 0); s.ladder.strict && s.worst(m, s.stats.Expected) > s.ladder.limit {
 		return s.tooLong(m)
 	}
 	return nil
@@ -232,13 +241,13 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 			return err
 		}
 		rate, dirty := pace(s.mem.rounds)
-		if s.stats.MemoryRate = uint64(rate); s.stats.Throttled == 0 { // the masters learn from it how the container writes when left alone
+		if s.stats.MemoryRate = uint64(rate); s.stats.Throttled == 0 && s.stats.EarlyPause == 0 { // the masters learn from it how the container writes when left alone
 			s.stats.MemoryDirty = uint64(dirty)
 		}
 		s.expect(m, forecast(s.filesLeft(), s.mem.rounds))
 		l := s.ladder
-		l.postcopy = m.PostCopy && worst(m, s.base(m)+s.filesLeft()) <= l.bound() && forecast(0, s.mem.rounds) > s.filesLeft() // files can't come later
-		r := l.next(worst(m, s.stats.Expected), worst(m, s.base(m)))
+		l.postcopy = m.PostCopy && worst(m, s.baseOf(m, false)+s.filesLeft()) <= l.bound() && forecast(0, s.mem.rounds) > s.filesLeft() // files can't come later
+		r := l.next(s.worst(m, s.stats.Expected), s.worst(m, s.base(m)))
 		switch {
 		case r.post:
 			s.post, s.stats.Way, s.stats.Why = true, cluster.ModePostCopy, s.burden(m)

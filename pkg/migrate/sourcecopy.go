@@ -65,7 +65,7 @@ func (s *Source) beginLadder(ctx context.Context, m cluster.Migration) error {
 			return err
 		}
 	}
-	if _ = s.countWork(ctx); m.KeepGoal { // nothing is copied in vain
+	if _ = s.countWork(ctx); m.KeepGoal && !m.Predicted.Twins.Likely { // nothing is copied in vain
 		return s.withinReach(m)
 	}
 	return nil
@@ -103,7 +103,7 @@ func (s *Source) runningRounds(ctx context.Context, m cluster.Migration) error {
 	if err := s.memoryRounds(ctx); err != nil || !s.live() {
 		return err
 	}
-	s.planTwins(m)
+	s.planTwins(ctx, m)
 	if err := s.dumpAhead(ctx); err != nil {
 		return err
 	}

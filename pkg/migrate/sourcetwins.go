@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
+	"github.com/vzcluster/vzcluster/pkg/internal/twinning"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -24,8 +27,12 @@ const (
 
 // resumer is an optional interface of a [memory.Source], whose engine can dump the container more than once.
 type resumer interface {
-	// Twins tells whether they are wanted, and then why the container can have none. order is [cluster.Migration.Twins].
-	Twins(order *bool) (wanted bool, obstacle error)
+	// Twins returns the agent's policy, and why it or the target's can make none.
+	Twins() (_ cluster.TwinsPolicy, obstacle error)
+	// WantTwins has the sleepers dumped ahead.
+	WantTwins()
+	// Awake counts the processes that a freeze would dump. Before WantTwins those are all that do not rest just now.
+	Awake(ctx context.Context) (census.Counts, error)
 	// Resume thaws it after EndDump. Arm follows.
 	Resume(ctx context.Context) error
 }
@@ -36,6 +43,7 @@ type sourceTwins struct {
 	early   bool // the next dump is an early one
 	stand   int  // how many
 	why     string
+	awake   *census.Counts // nil: none are considered
 }
 
 // errResumed ends a freeze after which the container runs here again.
@@ -61,21 +69,58 @@ func (t *sourceTwins) lose() {
 }
 
 // planTwins comes before the sleepers are dumped ahead.
-func (s *Source) planTwins(m cluster.Migration) {
+func (s *Source) planTwins(ctx context.Context, m cluster.Migration) {
 	r, ok := s.mem.source.(resumer)
 	if !ok || s.post || s.twins.planned {
 		return
 	}
-	switch wanted, obstacle := r.Twins(m.Twins); {
-	case !wanted:
-	case obstacle != nil:
-		s.twins.why = obstacle.Error()
-	case s.attempt.Standby:
-		s.twins.why = "its files update a replica"
-	default:
-		s.twins.early = true
-	}
 	s.twins.planned = true
+	policy, obstacle := r.Twins()
+	if !twinning.Considered(m.Twins, policy) {
+		return
+	}
+	if obstacle = cmp.Or(obstacle, twinning.Obstacle(s.attempt.Container)); obstacle == nil {
+		s.countAwake(ctx)
+	}
+	transfer := forecast(s.filesLeft(), s.mem.rounds)
+	if l := s.ladder; l.throttle && l.limit > 0 {
+		transfer = min(transfer, l.limit)
+	}
+	move := twinning.Move{Order: m.Twins, Policy: policy, Obstacle: obstacle, Work: s.work(m, transfer), Factor: cmp.Or(m.Predicted.Factor, 1), Misfits: m.Predicted.Twins.Misfits}
+	wanted, unpaid := move.Wanted()
+	if unpaid != nil {
+		s.log.Info("twins would not pay", "why", unpaid)
+	}
+	if !wanted {
+		return
+	}
+	if r.WantTwins(); obstacle != nil {
+		s.twins.why = obstacle.Error()
+	}
+	s.twins.early = obstacle == nil
+}
+
+// twinned tells whether the coming freeze is one of a stand-by restore.
+func (s *Source) twinned() bool {
+	return (s.twins.early || s.twins.stand > 0) && s.mem.source != nil && !s.post
+}
+
+// countAwake takes all processes for awake if it fails.
+func (s *Source) countAwake(ctx context.Context) {
+	awake, err := s.mem.source.(resumer).Awake(ctx)
+	if s.twins.awake = &awake; err != nil {
+		s.log.Warn("sleeping processes cannot be counted", "err", err)
+		s.twins.awake = s.census.all()
+	}
+}
+
+// nameTwins adds their loss to a refusal for too long a downtime.
+func (s *Source) nameTwins(refusal error) error {
+	if s.twinned() || s.twins.why == "" {
+		return refusal
+	}
+	s.stats.NoTwins = s.twins.why
+	return fmt.Errorf("%w; it has no twins: %s", refusal, s.twins.why)
 }
 
 // nextDump tells what the coming freeze is for.
@@ -156,6 +201,9 @@ func (s *Source) answer(ctx context.Context) (*vzpb.TransferReply, error) {
 
 // awaitTwins waits until the target is ready for the next dump. The container runs.
 func (s *Source) awaitTwins(ctx context.Context) error {
+	if share := s.stats.Throttled; share > 0 { // the freeze has ended that
+		s.throttle(ctx, share)
+	}
 	answer, err := s.answer(ctx)
 	if s.twins.stand = int(answer.GetTwins().GetProcesses()); err != nil { // the next round connects anew
 		s.twins.why = "the connection to the target was lost"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/internal/twinning"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -44,12 +45,8 @@ type targetTwins struct {
 	made  int         // how often
 }
 
-const (
-	// twinTries is how often twins are made in one attempt.
-	twinTries = 3
-	// twinsLimit is how long that may take. It must be less than stallLimit.
-	twinsLimit = 25 * time.Second
-)
+// twinTries is how often twins are made in one attempt. Each time may take [twinning.Limit], which must be less than stallLimit.
+const twinTries = 3
 
 // forTwins takes a verified dump, and tells whether it is the last one. Then the store is sealed.
 func (r *receiving) forTwins(frame *vzpb.TransferManifest, m *Manifest, arrived time.Time) (final bool, err error) {
@@ -137,6 +134,19 @@ func (t *Target) prepareAgain(ctx context.Context) error {
 	return t.fill(ctx)
 }
 
+// twinsObstacle is what only the target knows against them; empty: nothing.
+func (t *Target) twinsObstacle() string {
+	if e, ok := optional[StandbyEngine](t.cfg.Engine); ok && t.attempt.Standby {
+		if _, replica := e.Keeper(t.attempt); replica { // the record need not name it
+			return twinning.ErrReplica.Error()
+		}
+	}
+	if t.memory.coming().LowMemory() {
+		return "the target has no room for two copies of its memory"
+	}
+	return ""
+}
+
 // standBy makes twins from the dump that has come, in the place of former ones. An error ends the attempt.
 func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferTwins, error) {
 	t, answer := r.t, &vzpb.TransferTwins{}
@@ -146,9 +156,9 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 	case <-r.ctx.Done():
 		return nil, r.ctx.Err()
 	}
-	if t.twins.made++; t.twins.made > twinTries || t.memory.coming().LowMemory() {
+	if t.twins.made++; t.twins.made > twinTries || t.twinsObstacle() != "" {
 		if t.twins.made == 1 {
-			answer.Why = "the target has no room for two copies of its memory"
+			answer.Why = t.twinsObstacle()
 		}
 		r.dropImages()
 		return answer, errors.Join(r.expectImages(), r.withoutTwins(), t.discardTwins(r.ctx))
@@ -160,7 +170,7 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 	if err != nil {
 		return nil, err
 	}
-	limit, cancel := context.WithTimeout(r.ctx, twinsLimit)
+	limit, cancel := context.WithTimeout(r.ctx, twinning.Limit)
 	defer cancel()
 	made, failed := failpoint.Get(limit, stepTwins, func() (int, error) { return keeper.MakeTwins(limit, t.attempt, t.images(), store, taken) })
 	if failed != nil {

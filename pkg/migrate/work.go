@@ -85,19 +85,34 @@ func (s *Source) memoryWork(m cluster.Migration) time.Duration {
 	return seconds(all, scanRate) + seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes+sent.ComparedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
 }
 
-// base is the part of the freeze that does not depend on what the container writes.
-func (s *Source) base(m cluster.Migration) time.Duration {
+// work is what a freeze has to do in which the last changes take so long.
+func (s *Source) work(m cluster.Migration, transfer time.Duration) cluster.FreezeWork {
+	if s.census.Processes == 0 {
+		return cluster.FreezeWork{}
+	}
+	w := cluster.FreezeWork{Tasks: uint64(s.census.Threads), State: s.census.cost(), Memory: s.memoryWork(m), Transfer: transfer + s.unlinkedDowntime()}
+	if s.twins.awake != nil {
+		w.Twinned = s.census.all().CostWithTwins(s.twins.awake)
+	}
+	return w
+}
+
+// base is the part of the coming freeze that does not depend on what the container writes.
+func (s *Source) base(m cluster.Migration) time.Duration { return s.baseOf(m, s.twinned()) }
+
+// baseOf is base with or without twins. With them it is that of the last freeze: an early one dumps no more, and waits for no target.
+func (s *Source) baseOf(m cluster.Migration, twins bool) time.Duration {
 	factor, state := cmp.Or(m.Predicted.Factor, 1), m.Predicted.Base
-	if s.census.Processes > 0 {
-		state = time.Duration(factor * float64(s.census.cost()))
+	if w := s.work(m, 0); w.State > 0 {
+		if twins {
+			factor, w.State = cmp.Or(m.Predicted.Twins.Factor, factor), w.Twinned
+		}
+		state = time.Duration(factor * float64(w.State))
 	}
 	return state + time.Duration(min(factor, maxMemoryFactor)*float64(s.memoryWork(m))) + s.unlinkedDowntime()
 }
 
 // expect notes the estimate of a freeze in which the last changes take so long, and its parts for the masters to learn from.
 func (s *Source) expect(m cluster.Migration, transfer time.Duration) {
-	s.stats.Expected = s.base(m) + transfer
-	if s.census.Processes > 0 {
-		s.stats.Work = cluster.FreezeWork{Tasks: uint64(s.census.Threads), State: s.census.cost(), Memory: s.memoryWork(m), Transfer: transfer + s.unlinkedDowntime()}
-	}
+	s.stats.Expected, s.stats.Work = s.base(m)+transfer, s.work(m, transfer)
 }

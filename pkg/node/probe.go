@@ -47,7 +47,7 @@ func (a *Agent) updateInfo(ctx context.Context) {
 	defer a.mu.Unlock()
 	if f := &a.info.Features; f.NotLive != "" {
 		f.CRIU, f.CRIUVersion, f.NotLive = info.Features.CRIU, info.Features.CRIUVersion, info.Features.NotLive
-		if f.NotLive == "" {
+		if a.info.Twins = info.Twins; f.NotLive == "" {
 			a.log.Info("live migration is available", "criu", f.CRIU)
 		}
 	}

@@ -173,6 +173,21 @@ func (c *Counts) Cost() time.Duration {
 	return sum
 }
 
+// Updating is the cost of a freeze in which twins are brought up to date, by that of one in which they are restored, if no process sleeps.
+const Updating = .75
+
+// sleeping is the same for what a process has of its own, if it was dumped ahead and is kept.
+const sleeping = .03
+
+// CostWithTwins is Cost for the last freeze of a stand-by restore. awake is a census of the processes that it dumps.
+func (c *Counts) CostWithTwins(awake *Counts) time.Duration {
+	var kept time.Duration
+	for _, k := range []Kind{Processes, Threads, Filters, Instructions, Mappings, Descriptors, Inherited} {
+		kept += max(0, c.cost(k)-awake.cost(k))
+	}
+	return time.Duration(Updating*float64(c.Cost()-kept) + sleeping*float64(kept))
+}
+
 func (c *Counts) cost(k Kind) time.Duration { return time.Duration(c.of[k]) * table[k].each }
 
 // Costly names the counts that have at least a twentieth of the cost, and those of always.

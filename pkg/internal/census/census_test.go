@@ -72,3 +72,18 @@ func FuzzCounts(f *testing.F) {
 		}
 	})
 }
+
+// A sleeper costs about 0.1 ms, and its sockets as much as those of others.
+func TestCostWithTwins(t *testing.T) {
+	var all, none Counts
+	if err := errors.Join(all.Add(Processes, 1000), all.Add(Threads, 1000), all.Add(Mappings, 25000)); err != nil {
+		t.Fatal(err)
+	}
+	sleepers := all.CostWithTwins(&none)
+	if awake := all.CostWithTwins(&all); sleepers < 70000*µs || sleepers > 130000*µs || awake != all.Cost()*3/4 {
+		t.Errorf("%v asleep and %v awake, of %v", sleepers, awake, all.Cost())
+	}
+	if _ = all.Add(Sockets, 1000); all.CostWithTwins(&none)-sleepers != all.cost(Sockets)*3/4 {
+		t.Errorf("%v with sockets", all.CostWithTwins(&none))
+	}
+}

@@ -42,7 +42,7 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 		f.NotLive = err.Error()
 		r.log.Error("no live migration from or to this host", "err", err)
 	} else {
-		f.CRIU, f.CRIUVersion = c.Version, c.Number
+		f.CRIU, f.CRIUVersion, info.Twins = c.Version, c.Number, r.checkpoints.TwinsPolicy()
 		if len(criu.Features(r.cfg.CRIU)) == 0 {
 			r.log.Warn("a stock build of CRIU: downtime is longer, and more is refused; see 'vznode check'", "criu", r.cfg.CRIU)
 		}

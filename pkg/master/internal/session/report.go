@@ -316,7 +316,7 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
 		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net) && a.Tasks == b.Tasks &&
-		slices.Equal(a.Repositories, b.Repositories) && a.Replicas == b.Replicas && slices.Equal(a.Paths, b.Paths)
+		slices.Equal(a.Repositories, b.Repositories) && a.Replicas == b.Replicas && slices.Equal(a.Paths, b.Paths) && a.Twins == b.Twins
 }
 
 // diagnose takes only the code from an agent, which thus cannot suggest an action on another's container.

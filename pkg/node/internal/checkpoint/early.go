@@ -1,31 +1,67 @@
 package checkpoint
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/counts"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
 )
 
-// Twins tells whether the target is to restore the container from an early dump, and then why it cannot.
-func (m memoryAndSleepers) Twins(order *bool) (wanted bool, obstacle error) {
-	s := m.dumper
-	s.standby = *cmp.Or(order, new(hostconfig.MakesTwins()))
-	switch spec := s.c.Spec; {
-	case !s.standby || slices.Contains(turnedOff(), twins.Feature):
-		return false, nil
-	case !s.has(twins.Feature):
-		return true, errors.New("the source's CRIU is too old")
-	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
-		return true, errors.New("the target's agent or CRIU is too old")
-	case spec.SharedStorage() != "" || len(spec.Binds) > 0 || len(spec.HostDevices()) > 0:
-		return true, errors.New("they would open shared storage, a bind mount or a device while the container uses it")
+// TwinsPolicy is [cluster.NodeInfo.Twins].
+func (e *Engine) TwinsPolicy() cluster.TwinsPolicy {
+	if !e.has(twins.Feature) {
+		return ""
 	}
-	return true, nil
+	return hostconfig.Twins()
+}
+
+// Twins returns this host's policy, and why the target cannot restore a container from an early dump.
+func (m memoryAndSleepers) Twins() (_ cluster.TwinsPolicy, obstacle error) {
+	switch s := m.dumper; {
+	case slices.Contains(turnedOff(), twins.Feature):
+		return cluster.TwinsNever, errors.New("they are turned off")
+	case !s.has(twins.Feature):
+		obstacle = errors.New("the source's CRIU is too old")
+	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
+		obstacle = errors.New("the target's agent or CRIU is too old")
+	}
+	return hostconfig.Twins(), obstacle
+}
+
+// WantTwins precedes DumpAhead.
+func (m memoryAndSleepers) WantTwins() { m.dumper.standby = true }
+
+// Awake counts what the processes have that are no sleepers, or before WantTwins those that cannot become any.
+func (m memoryAndSleepers) Awake(ctx context.Context) (census.Counts, error) {
+	b, err := m.dumper.boxes.RunningBox(m.dumper.c)
+	if err != nil {
+		return census.Counts{}, err
+	}
+	sleeps := func(pid int) bool { return asleep.Of(pid) != nil }
+	if !m.dumper.standby {
+		sleeps = func(pid int) bool { return pid != b.Init && len(ahead.Resting([]int{pid})) > 0 }
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookLimit)
+	defer cancel()
+	return wait.OrLeave(ctx, func() (awake census.Counts, _ error) {
+		pids, err := cgroup.Pids(b.Cgroups)
+		pids = slices.DeleteFunc(pids, sleeps)
+		g := m.dumper.guest(b, stableUnless(false))
+		defer g.Close()
+		g.Pids = func() ([]int, error) { return pids, err }
+		failed := carry.Count(ctx, g, []carry.Unit{counts.Unit{Tasks: func() int { return 0 }}}, &awake)
+		return awake, failed
+	})
 }
 
 // Resume is [Dumper.Resume].

@@ -219,7 +219,7 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 		}
 	}
 	if tx.State().FormatInForce() < cluster.Format6 {
-		m.Stats.IdentityWarning, m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause = "", 0, "", 0
+		m.Stats.IdentityWarning, m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause, m.Stats.Work.Twinned = "", 0, "", 0, 0
 	}
 	tx.Migrations().Put(m)
 	if c != nil {
