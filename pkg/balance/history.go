@@ -77,8 +77,11 @@ func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) Histo
 				delete(h.until, m.CTID)
 			}
 		}
-		if m.Stats.Work.State > 0 { // also of a rehearsal or a refusal
-			h.Work[m.CTID], h.surveyed = m.Stats.Work, append(h.surveyed, m.CTID)
+		if w := m.Stats.Work; w.State > 0 { // also of a rehearsal or a refusal
+			if was := h.Work[m.CTID]; w.Twinned == 0 && was.Twinned > 0 { // as much of it may sleep as then
+				w.Twinned = time.Duration(float64(w.State) * float64(was.Twinned) / float64(was.State))
+			}
+			h.Work[m.CTID], h.surveyed = w, append(h.surveyed, m.CTID)
 		}
 		if m.ForMaintenance() || m.Rehearse {
 			continue // it was not to improve the balance, so undoing it is no oscillation
@@ -137,8 +140,8 @@ func (h *History) observe(m cluster.Migration) {
 		}
 		return
 	}
-	if s.Twins > 0 {
-		return // the estimate is that of a move without them
+	if s.Twins > 0 || s.EarlyPause > 0 {
+		return // twins have their own factors, and a move that has lost them has still not dumped its sleepers under the freeze
 	}
 	if 2*s.Work.Transfer > max(s.Expected, s.Frozen) && len(h.recent[""]) > 0 {
 		return // the fixed work is lost in the error of the transfer's estimate
@@ -178,7 +181,7 @@ func (h History) Borrow(ctid string, alike func(ctid string) bool) {
 	}
 	for _, other := range slices.Backward(h.surveyed[max(0, len(h.surveyed)-recent):]) {
 		if alike(other) {
-			h.Work[ctid] = cluster.FreezeWork{Tasks: h.Work[other].Tasks, State: h.Work[other].State}
+			h.Work[ctid] = cluster.FreezeWork{Tasks: h.Work[other].Tasks, State: h.Work[other].State, Twinned: h.Work[other].Twinned}
 			return
 		}
 	}

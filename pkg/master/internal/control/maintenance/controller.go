@@ -22,7 +22,7 @@ import (
 
 // Mover queues and cancels migrations.
 type Mover interface {
-	Estimate(tx *placement.Txn, c cluster.Container, to string, now time.Time) cluster.Prediction
+	Estimate(tx *placement.Txn, c cluster.Container, to string, r migration.Request, now time.Time) cluster.Prediction
 	Enqueue(*placement.Txn, cluster.Container, migration.Request, time.Time) (cluster.Migration, error)
 	Cancel(tx *store.Tx, id, by string, now time.Time) (logged func(), err error)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -262,7 +263,7 @@ func (p *planner) estimate(mv *cluster.PlannedMove) {
 	if cluster.Live(mv.Mode) {
 		// Until it has load figures, the cost model assumes that the whole limit is in use.
 		c.Spec.Resources.MemoryBytes = cmp.Or(used.MemoryBytes, c.Spec.Resources.MemoryBytes)
-		predicted := p.ctl.Mover.Estimate(p.tx, c, mv.To, p.now)
+		predicted := p.ctl.Mover.Estimate(p.tx, c, mv.To, migration.Request{Twins: p.job.Options.Twins}, p.now)
 		mv.Estimate = cluster.MoveCost{Bytes: predicted.Bytes, Downtime: predicted.Frozen}
 	}
 	mv.Estimate.Bytes += p.tx.BytesToSend(c, mv.To, c.Spec.LocalBytes(used.DiskBytes))

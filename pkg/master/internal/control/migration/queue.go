@@ -9,6 +9,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/twinning"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -90,7 +91,7 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		CTID: c.CTID, Source: c.Node, Target: target.Name, Epoch: c.Epoch, SourceBoot: source.BootID, TargetBoot: target.BootID,
 		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: cmp.Or(r.Downtime, q.Downtime), Throttle: r.Throttle && cluster.Live(mode), Plan: r.Plan,
 		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
-		Phase:    cluster.PhasePending, Reserved: arrived.Spec.Need(), Storage: r.Storage, Predicted: q.Estimate(tx, c, target.Name, now),
+		Phase:    cluster.PhasePending, Reserved: arrived.Spec.Need(), Storage: r.Storage, Predicted: q.Estimate(tx, c, target.Name, r, now),
 		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now, Audit: r.Audit, Rehearse: r.Rehearse, Twins: r.Twins,
 	}
 	if r.KeepGoal && cluster.Live(mode) && m.Downtime > 0 {
@@ -201,8 +202,8 @@ func requireAgents(st *store.State, c cluster.Container, r Request, flag string)
 // assumedTasks is the number of processes and threads of a container whose node has not reported it yet.
 const assumedTasks = 8
 
-// Estimate predicts the cost of a move from past migrations.
-func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, now time.Time) cluster.Prediction {
+// Estimate predicts the cost of a move from past migrations. Of r only Mode and Twins count.
+func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, r Request, now time.Time) cluster.Prediction {
 	past := slices.Collect(tx.State().Migrations().Where(func(m *cluster.Migration) bool { return m.Phase.Decided() }))
 	h := balance.Remember(past, cluster.DefaultRebalance, now)
 	h.Borrow(c.CTID, func(ctid string) bool {
@@ -210,8 +211,8 @@ func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, now 
 		return ok && other.Spec.Template == c.Spec.Template
 	})
 	cost := balance.Cost(h)
-	if r := h.Rate(c.Node, to); r > 0 {
-		cost.Rate = r
+	if rate := h.Rate(c.Node, to); rate > 0 {
+		cost.Rate = rate
 	}
 	moved := tx.Measured(c)
 	moved.Processes = cmp.Or(h.Work[c.CTID].Tasks, assumedTasks)
@@ -224,5 +225,16 @@ func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, now 
 	p := cost.Predict(moved)
 	p.Ways = cost.Ways(moved, p)
 	p.Margin, p.Guess = h.Margin(c.CTID)
+	source, _ := tx.Nodes().Get(c.Node)
+	target, _ := tx.Nodes().Get(to)
+	if mode := cmp.Or(r.Mode, cluster.ModeAuto); mode != cluster.ModeAuto && mode != cluster.ModePreCopy || source.Info.Twins == "" || target.Info.Twins == "" ||
+		!twinning.Considered(r.Twins, source.Info.Twins) {
+		return p
+	}
+	if p.Twins = rememberTwins(past, now).predict(h, c, r.Twins, source.Info.Twins); p.Twins.Likely {
+		with := cost.Predict(moved)
+		p.Frozen, p.Duration, p.Guess = with.Frozen, with.Duration, p.Guess && p.Twins.Factor == 0
+		p.Ways[0] = cost.Ways(moved, with)[0]
+	}
 	return p
 }

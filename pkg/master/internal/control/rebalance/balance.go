@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/load"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -279,9 +280,8 @@ func (ctl *Controller) withdraw(ctx context.Context, st *store.State, now time.T
 // View is the cluster as the judge sees it.
 func (ctl *Controller) View(st *store.State, set cluster.Rebalance, of func(load.Figures) cluster.Load, now time.Time) balance.View {
 	figures := ctl.Meter.Snapshot()
-	migs := slices.Collect(st.Migrations().Values())
 	end := now.Add(planTime)
-	return balance.View{Settings: set, Snapshot: ctl.Snapshot(st, figures, of), Figures: figures, History: balance.Remember(migs, set, now),
+	return balance.View{Settings: set, Snapshot: ctl.Snapshot(st, figures, of), Figures: figures, History: migration.History(st, set, now),
 		Seed: uint64(st.Rev()), Stop: func() bool { return time.Now().After(end) }}
 }
 
