@@ -43,6 +43,7 @@ type sourceTwins struct {
 	early   bool // the next dump is an early one
 	stand   int  // how many
 	why     string
+	unpaid  string         // why none are wanted, if that was weighed
 	awake   *census.Counts // nil: none are considered
 }
 
@@ -89,6 +90,7 @@ func (s *Source) planTwins(ctx context.Context, m cluster.Migration) {
 	move := twinning.Move{Order: m.Twins, Policy: policy, Obstacle: obstacle, Work: s.work(m, transfer), Factor: cmp.Or(m.Predicted.Factor, 1), Misfits: m.Predicted.Twins.Misfits}
 	wanted, unpaid := move.Wanted()
 	if unpaid != nil {
+		s.twins.unpaid = unpaid.Error()
 		s.log.Info("twins would not pay", "why", unpaid)
 	}
 	if !wanted {
@@ -114,13 +116,14 @@ func (s *Source) countAwake(ctx context.Context) {
 	}
 }
 
-// nameTwins adds their loss to a refusal for too long a downtime.
+// nameTwins adds why there are none to a refusal for too long a downtime.
 func (s *Source) nameTwins(refusal error) error {
-	if s.twinned() || s.twins.why == "" {
+	why := cmp.Or(s.twins.why, s.twins.unpaid)
+	if s.twinned() || why == "" {
 		return refusal
 	}
 	s.stats.NoTwins = s.twins.why
-	return fmt.Errorf("%w; it has no twins: %s", refusal, s.twins.why)
+	return fmt.Errorf("%w; it has no twins: %s", refusal, why)
 }
 
 // nextDump tells what the coming freeze is for.

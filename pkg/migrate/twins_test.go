@@ -126,6 +126,7 @@ func TestLimitCountsWithTwins(t *testing.T) {
 	}{
 		"they fit":             {func(*stage, *sleepy, *keeper) {}, 2, ""},
 		"they are turned off":  {func(s *stage, _ *sleepy, _ *keeper) { s.rec.Twins = new(false) }, 0, "is up to 46."},
+		"they would not pay":   {func(s *stage, _ *sleepy, _ *keeper) { s.rec.Predicted.Twins.Misfits = true }, 0, "it has no twins: those of its last moves"},
 		"their own factor":     {func(s *stage, _ *sleepy, _ *keeper) { s.rec.Predicted.Twins.Factor = 100 }, 0, "is up to 15."},
 		"their own margin":     {func(s *stage, _ *sleepy, _ *keeper) { s.rec.Predicted.Twins.Margin = 10 }, 0, "is up to 15."},
 		"they cannot be made":  {func(_ *stage, _ *sleepy, to *keeper) { to.unmade = errInjected }, 1, "it has no twins: injected"},
