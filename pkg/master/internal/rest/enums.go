@@ -36,6 +36,7 @@ var enums = []enum{
 	enumOf(cluster.CopyCreating, cluster.CopyStopped, cluster.CopyRunning, cluster.CopyFrozen, cluster.CopyStaged, cluster.CopyRetired,
 		cluster.CopyFailed, cluster.CopyDeclined, cluster.CopyUnknown),
 	enumOf(cluster.LayoutDir, cluster.LayoutImage),
+	enumOf(cluster.TwinsNever, cluster.TwinsAuto, cluster.TwinsAlways),
 	enumOf(cluster.StuckByRoom, cluster.StuckByRules, cluster.StuckByCPU, cluster.StuckByKernel, cluster.StuckByBlockers, cluster.StuckByNodes,
 		cluster.StuckByReplica, cluster.StuckByFailover),
 	enumOf(cluster.Problem, cluster.Note),
