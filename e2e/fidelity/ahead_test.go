@@ -242,3 +242,30 @@ func TestFaultsDuringTheDumpAhead(t *testing.T) {
 		g.awaitSleeper(fmt.Sprint(f.action, " at ", f.at))
 	}
 }
+
+// The CRIU that waits for the freeze is one for a container without such objects.
+func TestFirstSystemVObjectComesLate(t *testing.T) {
+	g := newGated(t, "late_semaphore")
+	g.migrateWithChanges()
+	if n := g.lastCount("skipped under the freeze"); n != 1 {
+		t.Errorf("%d processes were skipped, want 1", n)
+	}
+}
+
+func TestSleepersAreKeptInSeveralDumps(t *testing.T) {
+	g := newTwinned(t, []string{"kept_memory", "kept_sleep", "kept_poll", "kept_threads_and_filter"})
+	before := len(g.counts("skipped under the freeze"))
+	if r := g.migrateWith(twinsResume.After(), failpoint.Hold, g.open, "--standby", "--audit"); r.Code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	g.finish(g.fixtures...)
+	dumps := g.counts("skipped under the freeze")[before:]
+	if len(dumps) < 2 {
+		t.Errorf("%d dumps, want several", len(dumps))
+	}
+	for i, line := range dumps {
+		if n := string(line[1]); n != strconv.Itoa(len(g.fixtures)) {
+			t.Errorf("dump %d has skipped %s processes, want %d", i+1, n, len(g.fixtures))
+		}
+	}
+}

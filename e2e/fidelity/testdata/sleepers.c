@@ -9,6 +9,7 @@
 #include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/sem.h>
 #include <sys/shm.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -267,6 +268,20 @@ FIXTURE(kept_poll)
 	wake();
 }
 
+/* The container has no other System V object. */
+FIXTURE(late_semaphore)
+{
+	int set;
+
+	SLEEPER(doze());
+	ahead();
+	set = SYS(semget(IPC_PRIVATE, 1, 0600));
+	SYS(semctl(set, 0, SETVAL, 7));
+	freeze();
+	CHECK(semctl(set, 0, GETVAL) == 7);
+	wake();
+}
+
 /* These have to be dumped again. The audit compares what the cases do not. */
 
 FIXTURE(woken_into_the_same_call)
@@ -331,7 +346,7 @@ FIXTURE(changed_flags)
 /* A debugger writes to a page that the sleeper had from its program. */
 FIXTURE(changed_constant)
 {
-	static const char constants[3 << 12] = { 1 };
+	static const char constants[64 << 12] = { 1 };
 	char path[64];
 
 	SLEEPER(doze(), CHECK(*(const volatile char *)(constants + 4096) == 'x'));

@@ -58,6 +58,7 @@ type dump struct {
 	early       *criu.TaskImages
 	ready       atomic.Pointer[func(image string) error] // for early
 	done        atomic.Int64                             // processes that CRIU has dumped
+	around      func() (*criu.Namespaces, error)         // see lookAround
 
 	seizing bool // CRIU takes hold of the tasks, and thaws their cgroup for that
 	begun   bool
@@ -146,6 +147,14 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 	return d, d.worker.PrepareDump(d.opts)
 }
 
+// lookAround begins to read what CRIU leaves out of the namespaces of the frozen container.
+func (d *dump) lookAround() {
+	if d.around = func() (*criu.Namespaces, error) { return nil, nil }; d.inside {
+		d.around = sync.OnceValues(d.worker.LookAround)
+		go func(look func() (*criu.Namespaces, error)) { _, _ = look() }(d.around) // run reports its error
+	}
+}
+
 // seize has CRIU take hold of the tasks, which are frozen. run has to follow.
 func (d *dump) seize() error {
 	d.seizing = true
@@ -180,7 +189,10 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 		return ready(image)
 	}))
 	defer func() { err = errors.Join(err, d.early.Stop()) }()
-	dumped, complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
+	if d.around == nil {
+		d.lookAround()
+	}
+	dumped, complete, held := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	holds := sync.OnceFunc(func() { close(held) })
 	save := sync.OnceValue(func() error { return d.carry.Save(copying) })
 	admitting, endAdmitting := context.WithCancel(life)
@@ -277,25 +289,14 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 		d.showMappings(complete)
 		return nil
 	})
-	var around *criu.Namespaces
-	if d.inside {
-		g.Go(func() (err error) {
-			defer close(looked)
-			<-held
-			around, err = d.worker.LookAround()
-			return err
-		})
-	} else {
-		close(looked)
-	}
 	var copied memory.Sent
 	g.Go(func() (err error) {
 		_ = d.await(dumped) // a failure is seen below
 		if last != nil {
 			copied, err = d.memory.End(copying)
 		}
-		err = errors.Join(d.await(complete), err)
-		if <-looked; err == nil && around != nil {
+		around, unseen := d.around()
+		if err = errors.Join(d.await(complete), err, unseen); err == nil && around != nil {
 			err = around.Complete(d.images)
 		}
 		return err

@@ -196,7 +196,10 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 				return err
 			}
 		}
-		return failpoint.Do(ctx, failpoint.HostFreeze, func() error { return s.freezeWhole(ctx, before) })
+		if err = failpoint.Do(ctx, failpoint.HostFreeze, func() error { return s.freezeWhole(ctx, before) }); err == nil {
+			s.dump.lookAround()
+		}
+		return err
 	}
 	s.growth.stop()
 	s.growth = s.watchGrowth(s.dump.box)
@@ -210,6 +213,13 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 	s.sound = false
 	if err := s.carry.Frozen(ctx); err != nil {
 		return outgrown(ctx, err)
+	}
+	if _, err := s.dump.around(); errors.Is(err, criu.ErrSystemV) { // the first was made since Arm, and only a CRIU outside that namespace dumps it
+		s.endDump()
+		if err := s.Arm(ctx); err != nil {
+			return err
+		}
+		dumpedAgain(s.log, s.sleepers.Frozen())
 	}
 	if err := s.dump.seize(); err != nil {
 		return err
