@@ -85,7 +85,13 @@ func failed(step string, a migrate.Attempt, err error) error {
 func (e *Engine) over() {
 	const quiet = 5 * time.Second
 	if e.tidy == nil {
-		e.tidy = time.AfterFunc(quiet, debug.FreeOSMemory)
+		e.tidy = time.AfterFunc(quiet, func() {
+			e.mu.Lock()
+			open := len(e.sources) + len(e.targets)
+			if e.mu.Unlock(); open == 0 { // else one may be frozen, and its end comes here again
+				debug.FreeOSMemory()
+			}
+		})
 		return
 	}
 	e.tidy.Reset(quiet)

@@ -19,9 +19,6 @@ var postponed struct {
 
 // beforeFreeze keeps the garbage collector and the measuring of disks out of the freeze that is about to begin.
 func (e *Engine) beforeFreeze() {
-	e.mu.Lock()
-	e.over() // its timer must not expire just now
-	e.mu.Unlock()
 	postponeCollection()
 	e.meters.PauseWalks(time.Second)
 }
