@@ -150,11 +150,15 @@ func (f Freezer) Thaw() error {
 }
 
 // Recall brings back a thread that was in the parent cgroup when its agent died.
-func (f Freezer) Recall(tids []int) (err error) {
+func (f Freezer) Recall(m cgroups.Manager) (err error) {
 	if f.V2 {
 		return nil
 	}
 	b, _ := os.ReadFile(filepath.Join(filepath.Dir(f.Dir), "tasks"))
+	if len(b) == 0 {
+		return nil
+	}
+	tids := Threads(m)
 	for _, field := range strings.Fields(string(b)) {
 		if tid, _ := strconv.Atoi(field); slices.Contains(tids, tid) {
 			err = errors.Join(err, cgroups.WriteFile(f.Dir, "tasks", field))

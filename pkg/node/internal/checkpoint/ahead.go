@@ -160,7 +160,7 @@ func (v viewer) Held() {
 		return
 	}
 	<-v.seized
-	if pids, err := cgroup.Pids(v.d.cgroup); err == nil {
+	if pids, err := v.d.pids(); err == nil {
 		dumpedAgain(v.d.log, v.d.sleepers.Held(pids))
 	} else {
 		v.d.sleepers.Close()

@@ -48,6 +48,7 @@ type dump struct {
 	calls       blocked.Calls
 	box         *sandbox.Box
 	cgroup      cgroups.Manager
+	pids        func() ([]int, error)
 	freezer     cgroup.Freezer
 	pid         int    // of init
 	start       uint64 // its start time
@@ -91,7 +92,7 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 		return nil, errors.Join(err, sandbox.ErrNotRunning)
 	}
 	d := &dump{
-		memory: memory, sleepers: s.sleepers, log: s.log, box: b, cgroup: m, freezer: fr, pid: pid, start: init.StartTime,
+		memory: memory, sleepers: s.sleepers, log: s.log, box: b, cgroup: m, pids: s.pids(m), freezer: fr, pid: pid, start: init.StartTime,
 		images: cmp.Or(s.Images, filepath.Join(s.workDir(s.id, roleSource), "images")), ended: make(chan error, 1),
 	}
 	if err := criu.ProbeKernel(ctx, s.cfg.CRIU); err != nil {
@@ -326,7 +327,7 @@ func (d *dump) await(step <-chan struct{}) error {
 
 // showMappings reads the mappings of processes for CRIU. That begins with the first and this with the last, until they meet.
 func (d *dump) showMappings(complete <-chan struct{}) {
-	all, _ := cgroup.Pids(d.cgroup) // CRIU reads them as well
+	all, _ := d.pids() // CRIU reads them as well
 	all = slices.DeleteFunc(all, func(pid int) bool { return asleep.Of(pid) != nil })
 	slices.Sort(all)
 	for i := len(all) - 1; i > int(d.done.Load()); i-- {

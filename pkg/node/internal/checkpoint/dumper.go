@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencontainers/cgroups"
@@ -49,6 +50,18 @@ type Dumper struct {
 	growth   *growth            // nil: it is not frozen for a dump
 	standby  bool               // twins are wanted
 	sound    bool               // it has nothing left of a CRIU
+
+	frozen atomic.Pointer[[]int] // its processes, while it is frozen for a dump
+}
+
+// pids returns a function that lists the container's processes. The kernel takes a microsecond for each, so a freeze asks it once.
+func (s *Dumper) pids(m cgroups.Manager) func() ([]int, error) {
+	return func() ([]int, error) {
+		if all := s.frozen.Load(); all != nil {
+			return slices.Clone(*all), nil
+		}
+		return cgroup.Pids(m)
+	}
 }
 
 // Dumper does nothing yet.
@@ -65,6 +78,7 @@ func (s *Dumper) Abandon() {
 
 // disarm lets go of what belongs to one dump.
 func (s *Dumper) disarm() {
+	s.frozen.Store(nil)
 	s.growth.stop()
 	s.endDump()
 	s.carry.Close()
@@ -95,7 +109,7 @@ func (s *Dumper) CopyMemory() (memory.Source, error) {
 		return sys.FindInit(tasks)
 	}
 	files := func() []*os.File { return append(largeDevices(tmpfs.devices), tmpfs.large(init())...) }
-	s.memory = memcopy.New(func() ([]int, error) { return cgroup.Pids(m) }, files, s.cfg.MemoryOpener, s.log)
+	s.memory = memcopy.New(s.pids(m), files, s.cfg.MemoryOpener, s.log)
 	s.memory.Homes, s.memory.Prefills = func() map[uint32]memory.Segment { return tmpfs.homes(init()) }, s.targetPrepares()
 	return memoryAndSleepers{&rounds{Source: s.memory, look: s.turnToLook(s.c.CTID)}, s}, nil
 }
@@ -153,7 +167,7 @@ func (s *Dumper) armUnits(ctx context.Context, b *sandbox.Box) (err error) {
 	if s.carry == nil {
 		g := s.guest(b, func(v storage.Volume) bool { return s.InPlace || stableUnless(s.NewInodes)(v) })
 		identify(ctx, g, b, s.forecast)
-		g.SleepersImages = s.sleepers.Dir()
+		g.SleepersImages, g.Pids = s.sleepers.Dir(), s.pids(b.Cgroups)
 		var units func() []carry.Unit
 		if units, err = s.sourceUnits(b); err == nil {
 			readers := s.Readers
@@ -245,16 +259,16 @@ func (s *Dumper) drain() error {
 func (s *Dumper) thawTasks(fr cgroup.Freezer, m cgroups.Manager) error {
 	calls := s.calls
 	s.calls = nil
+	s.frozen.Store(nil)
 	if frozen, _ := fr.Frozen(); !frozen {
 		s.sleepers.Close()
 		return fr.Thaw()
 	}
-	tids := cgroup.Threads(m)
 	if calls == nil { // a former agent froze it
-		calls = blocked.Sleepers(nil).Interrupted(tids, !fr.V2)
+		calls = blocked.Sleepers(nil).Interrupted(cgroup.Threads(m), !fr.V2)
 	}
 	s.sleepers.Thaw(calls)
-	return errors.Join(fr.Recall(tids), calls.Thaw(fr.Thaw))
+	return errors.Join(fr.Recall(m), calls.Thaw(fr.Thaw))
 }
 
 // ReadMemory opens the memory of the frozen processes.

@@ -46,6 +46,7 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		if err != nil {
 			return err
 		}
+		s.frozen.Store(&all)
 		var obstacle atomic.Pointer[error]
 		s.calls, err = noteCalls(ctx, func() blocked.Calls {
 			return before.Visit(blocked.Threads(all), !fr.V2, func(tid int, line string) {
