@@ -243,9 +243,9 @@ func TestFaultsDuringTheDumpAhead(t *testing.T) {
 	}
 }
 
-// The CRIU that waits for the freeze is one for a container without such objects.
-func TestFirstSystemVObjectComesLate(t *testing.T) {
-	g := newGated(t, "late_semaphore")
+// The CRIU that waits for the freeze is one for a container without System V objects.
+func TestNamespacesChangeAfterArm(t *testing.T) {
+	g := newGated(t, "late_namespaces")
 	g.migrateWithChanges()
 	if n := g.lastCount("skipped under the freeze"); n != 1 {
 		t.Errorf("%d processes were skipped, want 1", n)

@@ -31,14 +31,16 @@ const coredumpFilter = 0x1ff << 2
 // The first words of a portrait.
 const (
 	wordTask   = iota // the program's argument
-	wordEvents        // it and the next two need a tripwire
+	wordEvents        // it and the next three need a tripwire
 	wordCall
 	wordResult
+	wordPages // 0: its address space has none; 1: that has not tripped
 	wordProcess
 	wordParent
 	wordPending
 	wordSharedPending
 	wordJob
+	wordMemory
 	wordThreads
 	wordFileUsers
 	wordPlaceUsers
@@ -50,7 +52,7 @@ const (
 
 var firstWords = [][]Field{
 	{taskSignals}, {"task_struct.real_parent", taskSignals}, {"task_struct.pending.signal"}, {taskSignals, "signal_struct.shared_pending.signal"},
-	{taskSignals, "signal_struct.flags"}, {taskSignals, "signal_struct.nr_threads"},
+	{taskSignals, "signal_struct.flags"}, {taskMemory}, {taskSignals, "signal_struct.nr_threads"},
 	{"task_struct.files", "files_struct.count"}, {taskPlaces, "fs_struct.users"}, {taskMemory, "mm_struct.mm_users"},
 	{"task_struct.ptrace"}, {"task_struct.children.next"},
 }
@@ -155,7 +157,8 @@ func (p portrait) readWire(find func(asm.Register) asm.Instructions) asm.Instruc
 	return slices.Concat(find(subject),
 		asm.Instructions{asm.JEq.Imm(asm.R0, 0, "exit"), asm.LoadMem(registers, asm.R0, 8, asm.DWord), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), store(wordEvents)},
 		Read(asm.R0, registers, int32(p.call), asm.DWord), asm.Instructions{store(wordCall)},
-		Read(asm.R0, registers, int32(p.result), asm.DWord), asm.Instructions{store(wordResult)})
+		Read(asm.R0, registers, int32(p.result), asm.DWord), asm.Instructions{store(wordResult), asm.LoadMem(asm.R0, out, 8*wordMemory, asm.DWord)},
+		find(asm.R0), asm.Instructions{asm.JEq.Imm(asm.R0, 0, "exit"), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), asm.Add.Imm(asm.R0, 1), store(wordPages)})
 }
 
 // mask clears what lies beside the fields.
@@ -175,6 +178,9 @@ type Glance struct {
 	Process, Parent ID
 	Signalled       bool // a signal is pending
 	Reports         bool // its process has stopped or continued, which its parent may not know yet
+	SamePages       bool // its process has neither gained nor lost an anonymous page since [Tripwires.SetPages]
+
+	memory address
 }
 
 // Portrait is what the kernel has of a thread at one moment.
@@ -202,6 +208,7 @@ func glanceOf(w []uint64) Glance {
 	return Glance{
 		Events: w[wordEvents], Call: int64(w[wordCall]), Result: int64(w[wordResult]), Process: ID(w[wordProcess]), Parent: ID(w[wordParent]),
 		Signalled: w[wordPending]|w[wordSharedPending] != 0, Reports: w[wordJob]&(stopped|continued) != 0,
+		SamePages: w[wordPages] == 1, memory: address(w[wordMemory]),
 	}
 }
 

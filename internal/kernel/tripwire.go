@@ -12,7 +12,8 @@ import (
 )
 
 // Tripwires count, for chosen threads, each end of a system call and each signal that is delivered. A thread that is in a call cannot reach its
-// program without one of these. Unlike a tracer they do not show, and need no cleanup when this process dies.
+// program without one of these. Unlike a tracer they do not show, and need no cleanup when this process dies. For chosen
+// address spaces they note any change of the number of anonymous pages, whoever causes it.
 type Tripwires struct {
 	*view
 	wires    *ebpf.Map
@@ -22,13 +23,13 @@ type Tripwires struct {
 	reader, glancer, fileReader *ebpf.Program
 }
 
-// wire is a value of the map, whose keys are the addresses of tasks.
+// wire is a value of the map, whose keys are the addresses of tasks and of address spaces.
 type wire struct {
 	Events    uint64
 	Registers address // of its program, after the last call
 }
 
-// NewTripwires has room for so many threads. Until Close, each system call on this host takes a lookup longer.
+// NewTripwires has room for so many threads and their processes. Until Close, each system call and each new page on this host takes a lookup longer.
 func NewTripwires(threads int) (_ *Tripwires, err error) {
 	v, err := loadView()
 	if err != nil {
@@ -43,11 +44,11 @@ func NewTripwires(threads int) (_ *Tripwires, err error) {
 			t.Close()
 		}
 	}()
-	if t.wires, err = ebpf.NewMap(&ebpf.MapSpec{Name: "vz_wires", Type: ebpf.Hash, KeySize: 8, ValueSize: 16, MaxEntries: uint32(max(threads, 1))}); err != nil {
+	if t.wires, err = ebpf.NewMap(&ebpf.MapSpec{Name: "vz_wires", Type: ebpf.Hash, KeySize: 8, ValueSize: 16, MaxEntries: uint32(2 * max(threads, 1))}); err != nil {
 		return nil, err
 	}
-	for _, point := range []string{"sys_exit", "signal_deliver"} {
-		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_wire", Type: ebpf.RawTracepoint, License: license, Instructions: t.count(point == "sys_exit")})
+	for point, code := range map[string]asm.Instructions{"sys_exit": t.count(true), "signal_deliver": t.count(false), "rss_stat": t.countPages()} {
+		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_wire", Type: ebpf.RawTracepoint, License: license, Instructions: code})
 		if err != nil {
 			return nil, err
 		}
@@ -93,6 +94,16 @@ func (t *Tripwires) count(withRegisters bool) asm.Instructions {
 	return append(code, asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return())
 }
 
+// countPages is that of a tracepoint whose arguments are an address space and one of its counters.
+func (t *Tripwires) countPages() asm.Instructions {
+	const anonymous = 1 // MM_ANONPAGES
+	return slices.Concat(
+		asm.Instructions{asm.LoadMem(asm.R0, asm.R1, 8, asm.DWord), asm.JNE.Imm32(asm.R0, anonymous, "exit"), asm.LoadMem(asm.R0, asm.R1, 0, asm.DWord)},
+		t.find(asm.R0),
+		asm.Instructions{asm.JEq.Imm(asm.R0, 0, "exit"), asm.StoreImm(asm.R0, 0, 1, asm.Word), asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return()},
+	)
+}
+
 // Thread is one of this host. It may be used after its end, and then shows nothing that it has shown before.
 type Thread struct{ at address }
 
@@ -109,6 +120,9 @@ func ThreadOf(tid int) (Thread, bool) {
 
 // Set counts from 0 for a thread that stands still.
 func (t *Tripwires) Set(thread Thread) error { return t.wires.Put(thread.at, wire{}) }
+
+// SetPages does so for the address space of a thread.
+func (t *Tripwires) SetPages(of Glance) error { return t.wires.Put(of.memory, wire{}) }
 
 // Missed tells why the counts cannot be relied on: the kernel skips a program that is running on the same processor already.
 func (t *Tripwires) Missed() error {

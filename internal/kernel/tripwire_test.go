@@ -55,6 +55,24 @@ func TestTripwires(t *testing.T) {
 		}
 		before = now
 	}
+	check(t, wires.SetPages(before.Glance))
+	if now := await("its sleep", reads); before.SamePages || !now.SamePages {
+		t.Errorf("without a wire on its pages: %+v; with one: %+v", before, now)
+	}
+	maps, _ := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	memory, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", pid), os.O_RDWR, 0)
+	check(t, err)
+	defer memory.Close()
+	var header int64 // of its program
+	_, err = fmt.Sscanf(string(maps), "%x-", &header)
+	check(t, err)
+	for i, access := range []func([]byte, int64) (int, error){memory.ReadAt, memory.WriteAt} {
+		_, err = access([]byte{0x7f}, header)
+		check(t, err)
+		if now := await("its sleep", reads); now.SamePages != (i == 0) {
+			t.Errorf("after access %d to a page of a file: %+v", i, now)
+		}
+	}
 	table, _ := TableOf(pid)
 	defer table.Close()
 	null, _ := table.Descriptor(1)

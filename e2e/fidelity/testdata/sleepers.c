@@ -269,16 +269,20 @@ FIXTURE(kept_poll)
 }
 
 /* The container has no other System V object. */
-FIXTURE(late_semaphore)
+FIXTURE(late_namespaces)
 {
-	int set;
+	char text[16] = "";
+	int set, sysctl;
 
 	SLEEPER(doze());
 	ahead();
 	set = SYS(semget(IPC_PRIVATE, 1, 0600));
-	SYS(semctl(set, 0, SETVAL, 7));
+	SYS(semctl(set, 0, SETVAL, 7)), SYS(setdomainname("late", 4));
+	sysctl = SYS(open("/proc/sys/net/core/somaxconn", O_WRONLY));
+	put(sysctl, "77"), close(sysctl);
 	freeze();
-	CHECK(semctl(set, 0, GETVAL) == 7);
+	CHECK(semctl(set, 0, GETVAL) == 7 && !getdomainname(text, sizeof text) && !strcmp(text, "late"));
+	CHECK(got(SYS(open("/proc/sys/net/core/somaxconn", O_RDONLY)), "77\n"));
 	wake();
 }
 
@@ -346,7 +350,7 @@ FIXTURE(changed_flags)
 /* A debugger writes to a page that the sleeper had from its program. */
 FIXTURE(changed_constant)
 {
-	static const char constants[64 << 12] = { 1 };
+	static const char constants[3 << 12] = { 1 };
 	char path[64];
 
 	SLEEPER(doze(), CHECK(*(const volatile char *)(constants + 4096) == 'x'));
@@ -359,6 +363,16 @@ FIXTURE(changed_constant)
 static char untouched[1 << 20];
 
 CHANGED(page, (void)0, poke(untouched + (1 << 19), 5), untouched[1 << 19] == 5)
+
+FIXTURE(changed_first_page)
+{
+	char *empty = (char *)SYS(mmap(NULL, 1 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0));
+
+	SLEEPER(doze(), CHECK(empty[1 << 19] == 5));
+	ahead();
+	poke(empty + (1 << 19), 5);
+	freeze(), wake();
+}
 
 static volatile char *private_copy(int file)
 {

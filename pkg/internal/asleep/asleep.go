@@ -27,6 +27,8 @@ type Process struct {
 	Sleeps func() bool
 	// Childless is only ever true under the freeze.
 	Childless atomic.Bool
+	// SamePages likewise: no mapping of it has got a page of its own.
+	SamePages atomic.Bool
 
 	woken atomic.Bool
 	memo  sync.Map

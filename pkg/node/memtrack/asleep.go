@@ -16,11 +16,16 @@ import (
 type settled struct {
 	*asleep.Process
 	maps    []mapping
-	own     []Run    // that its images name
-	scanner *scanner // nil: there is no descriptor to spare
+	used    []mapping // those with pages of its own
+	own     []Run     // that its images name
+	scanner *scanner  // nil: there is no descriptor to spare
 }
 
+// sleeperRegions is the room that each sleeper has for the result of one scan.
+const sleeperRegions = 128
+
 // sleeper is [Tracker.process] for one that is asleep. It returns false for another. Under the freeze it drops one that has other pages than its images name.
+// It may run for several processes at once.
 func (t *Tracker) sleeper(pid int, running bool) (p Process, ok bool) {
 	z, w := asleep.Of(pid), t.watched[pid]
 	if z == nil {
@@ -41,7 +46,7 @@ func (t *Tracker) sleeper(pid int, running bool) (p Process, ok bool) {
 	var err error
 	if w.settled != nil && w.settled.scanner != nil {
 		s = w.settled.scanner
-	} else if s, err = newScanner(pid, t.vec); err != nil {
+	} else if s, err = newScanner(pid, make([]pageRegion, sleeperRegions)); err != nil {
 		return p, false
 	}
 	defer func() {
@@ -56,7 +61,11 @@ func (t *Tracker) sleeper(pid int, running bool) (p Process, ok bool) {
 	}
 	p.Pid = pid
 	if !running {
-		if err = last(s, w, w.settled.maps, &p); err == nil && p.marked {
+		maps := w.settled.maps
+		if z.SamePages.Load() {
+			maps = w.settled.used
+		}
+		if err = last(s, w, maps, &p); err == nil && p.marked {
 			w.unregister(pid)
 			p = Process{Pid: pid}
 			err = last(s, w, w.settled.maps, &p)
@@ -82,13 +91,18 @@ func (w *watched) settle(s *scanner, z *asleep.Process) bool {
 	for first, n := range z.Own.Runs() {
 		w.settled.own = append(w.settled.own, Run{first, n})
 	}
-	next := false
+	next, skipped := false, false
 	for m := range maps {
 		if next = next && !m.Shared(); !dumped(m) && m.Path != "[vdso]" { // a debugger can write to that
 			continue
 		}
-		w.settled.maps, next = append(w.settled.maps, mapping{m.Start, m.End, true, m.Inode != "0", next}), true
-		if w.fd >= 0 && m.Inode != "0" && s.count(own(m.Start, m.End), 1) > 0 && z.Still() {
+		one, owns := mapping{m.Start, m.End, true, m.Inode != "0", next}, s.count(own(m.Start, m.End), 1) > 0
+		w.settled.maps, next = append(w.settled.maps, one), true
+		one.next = one.next && !skipped
+		if skipped = !owns; owns {
+			w.settled.used = append(w.settled.used, one)
+		}
+		if w.fd >= 0 && one.file && owns && z.Still() {
 			_ = uffd.FD(w.fd).Register(m.Start, m.End, uffd.WriteProtected) // what the kernel refuses is compared
 		}
 	}

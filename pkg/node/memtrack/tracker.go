@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // Change is pages, by number, that may have changed since the last look. Pages that have gone are not named.
@@ -108,14 +109,18 @@ func (t *Tracker) Look(pids []int) []Process { return t.look(pids, true) }
 func (t *Tracker) Last(pids []int) []Process { return t.look(pids, false) }
 
 func (t *Tracker) look(pids []int, running bool) []Process {
-	var all []Process
-	seen := map[int]bool{}
+	all, seen := make([]Process, 0, len(pids)), make(map[int]bool, len(pids))
 	var awake []int
-	for _, pid := range pids {
+	for i, p := range quick.Map(pids, func(pid int) *Process {
 		if p, ok := t.sleeper(pid, running); ok {
-			all, seen[pid] = append(all, p), true
+			return &p
+		}
+		return nil
+	}) {
+		if p != nil {
+			all, seen[p.Pid] = append(all, *p), true
 		} else {
-			awake = append(awake, pid)
+			awake = append(awake, pids[i])
 		}
 	}
 	for _, pid := range t.alone(awake) {

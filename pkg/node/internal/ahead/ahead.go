@@ -61,7 +61,7 @@ func Dump(ctx context.Context, c *CRIU, pids []int, fit func(pid int) bool) (*Sl
 	if err != nil {
 		return nil, fmt.Errorf("tripwires: %w", err)
 	}
-	s := &Sleepers{dir: c.dir, wires: wires, all: map[int]*sleeper{}, ids: map[kernel.ID]uint32{}}
+	s := &Sleepers{dir: c.dir, wires: wires, all: map[int]*sleeper{}, files: map[kernel.ID]*openFile{}}
 	for _, pid := range pids {
 		if err := ctx.Err(); err != nil {
 			return s, err
@@ -124,7 +124,7 @@ func (s *Sleepers) dumpStopped(c *CRIU, o outside, tids []int) *sleeper {
 		}
 		p.threads = append(p.threads, thread{Thread: t, tid: tid, dumped: look})
 	}
-	if s.describe(p) != nil || !o.tell(c, tids, p.threads) || !c.order(orderDump, 0, nil) {
+	if s.describe(p) != nil || !o.tell(c, tids, p.threads) || s.wires.SetPages(p.threads[0].dumped.Glance) != nil || !c.order(orderDump, 0, nil) {
 		return nil
 	}
 	for _, t := range p.threads {

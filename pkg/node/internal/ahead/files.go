@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -21,7 +22,7 @@ import (
 type descriptor struct {
 	asleep.File
 	file kernel.ID
-	id   uint32
+	open *openFile
 	like kernel.Likeness // when it was dumped
 }
 
@@ -52,12 +53,12 @@ func (s *Sleepers) describe(p *sleeper) (err error) {
 			err = cmp.Or(err, error(unix.EBADF))
 			return
 		}
-		if s.ids[state.File] == 0 {
-			s.ids[state.File] = firstFileID + uint32(len(s.ids))
+		if s.files[state.File] == nil {
+			s.files[state.File] = &openFile{id: firstFileID + uint32(len(s.files))}
 		}
-		d := descriptor{asleep.File{FD: l.FD, Link: string(buf[:n]), Place: file.Like.Place, Stateless: stateless(&st)}, state.File, s.ids[state.File], file.Like}
+		d := descriptor{asleep.File{FD: l.FD, Link: string(buf[:n]), Place: file.Like.Place, Stateless: stateless(&st)}, state.File, s.files[state.File], file.Like}
 		p.descriptors, p.polls = append(p.descriptors, d), p.polls || d.Link == "anon_inode:[eventpoll]"
-		numbers = appendWords(numbers, d.FD, int(d.id))
+		numbers = appendWords(numbers, d.FD, int(d.open.id))
 	})
 	return cmp.Or(failed, err, quick.WriteFile(filepath.Join(s.dir, "descriptions"), numbers, 0o600))
 }
@@ -69,28 +70,23 @@ func appendWords(b []byte, words ...int) []byte {
 	return b
 }
 
-// openFiles are those of a frozen container's sleepers.
-type openFiles map[kernel.ID]*openFile
-
+// openFile is one of the sleepers'. All but its id is of one freeze.
 type openFile struct {
+	id uint32
+
 	kernel.OpenFile
+	look           sync.Once
+	seen           bool
 	held           int  // by how many descriptors of kept sleepers
 	wanted, listed bool // the dump has to have it; it will
 }
 
-// look adds the files of a process, and tells whether it can be kept. Only the process itself can tell a file's owner in its own numbers.
-func (all openFiles) look(wires *kernel.Tripwires, p *sleeper) bool {
+// lookAtFiles tells whether a frozen process can be kept. Only the process itself can tell a file's owner in its own numbers.
+func (p *sleeper) lookAtFiles(wires *kernel.Tripwires) bool {
 	for _, d := range p.descriptors {
-		f := all[d.file]
-		if f == nil {
-			now, ok := wires.LookAtFile(d.file)
-			if !ok {
-				return false
-			}
-			f = &openFile{OpenFile: now}
-			all[d.file] = f
-		}
-		if f.Signals || d.Stateless && f.Like != d.like {
+		f := d.open
+		f.look.Do(func() { f.OpenFile, f.seen = wires.LookAtFile(d.file) })
+		if !f.seen || f.Signals || d.Stateless && f.Like != d.like {
 			return false
 		}
 	}
@@ -98,10 +94,10 @@ func (all openFiles) look(wires *kernel.Tripwires, p *sleeper) bool {
 }
 
 // choose returns CRIU's file "kept", and the files that its dump will lack. It wants every holder of a lock, and all descriptors beside an epoll set.
-func (all openFiles) choose(sleepers []*sleeper) (list []byte, copies [][2]uint32) {
+func choose(sleepers []*sleeper) (list []byte, copies [][2]uint32) {
 	for _, p := range sleepers {
 		for _, d := range p.descriptors {
-			f := all[d.file]
+			f := d.open
 			f.held, f.wanted = f.held+1, f.wanted || !d.Stateless || f.Locked || p.polls
 		}
 	}
@@ -109,17 +105,17 @@ func (all openFiles) choose(sleepers []*sleeper) (list []byte, copies [][2]uint3
 	for _, p := range sleepers {
 		list = appendWords(list, p.Host, -1, 0)
 		for _, d := range p.descriptors {
-			f := all[d.file]
+			f := d.open
 			if f.listed && !f.Locked && !p.polls {
 				continue
 			}
 			original := originals[f.Like]
 			if f.listed = true; original != 0 && !f.wanted && f.held == f.References {
-				copies = append(copies, [2]uint32{d.id, original})
+				copies = append(copies, [2]uint32{f.id, original})
 				continue
 			}
-			if list = appendWords(list, p.Host, d.FD, int(d.id)); original == 0 && d.Stateless {
-				originals[f.Like] = d.id
+			if list = appendWords(list, p.Host, d.FD, int(f.id)); original == 0 && d.Stateless {
+				originals[f.Like] = f.id
 			}
 		}
 	}

@@ -82,18 +82,18 @@ func TestExpand(t *testing.T) {
 
 func TestWhichFilesAreDumped(t *testing.T) {
 	const original, alike, shared, locked, pipe, polled = 1, 2, 3, 4, 5, 6
-	all := openFiles{}
+	all := map[kernel.ID]*openFile{}
 	for file, references := range map[kernel.ID]int{original: 1, alike: 2, shared: 2, locked: 2, pipe: 2, polled: 1} {
-		all[file] = &openFile{OpenFile: kernel.OpenFile{References: references, Locked: file == locked}}
+		all[file] = &openFile{id: uint32(file), OpenFile: kernel.OpenFile{References: references, Locked: file == locked}}
 	}
 	holding := func(pid int, files ...kernel.ID) *sleeper {
 		p := &sleeper{Process: &asleep.Process{Host: pid}, polls: slices.Contains(files, polled)}
 		for fd, file := range files {
-			p.descriptors = append(p.descriptors, descriptor{File: asleep.File{FD: fd, Stateless: file != pipe}, file: file, id: uint32(file)})
+			p.descriptors = append(p.descriptors, descriptor{File: asleep.File{FD: fd, Stateless: file != pipe}, open: all[file]})
 		}
 		return p
 	}
-	list, copies := all.choose([]*sleeper{holding(10, original, alike, shared, locked, pipe), holding(11, alike, locked, pipe), holding(12, polled)})
+	list, copies := choose([]*sleeper{holding(10, original, alike, shared, locked, pipe), holding(11, alike, locked, pipe), holding(12, polled)})
 	want := appendWords(nil, 10, -1, 0, 10, 0, original, 10, 2, shared, 10, 3, locked, 10, 4, pipe, 11, -1, 0, 11, 1, locked, 12, -1, 0, 12, 0, polled)
 	if !slices.Equal(list, want) || !slices.Equal(copies, [][2]uint32{{alike, original}}) {
 		t.Errorf("dumped %v, want %v; copies %v", list, want, copies)

@@ -28,16 +28,15 @@ import (
 // Sleepers are the processes that were dumped ahead, for the dumps of one attempt. Package [asleep] knows them until they are dropped. nil has none.
 type Sleepers struct {
 	dir    string
-	ids    map[kernel.ID]uint32 // of open files
-	frozen atomic.Bool          // the last look holds
+	files  map[kernel.ID]*openFile
+	frozen atomic.Bool // the last look holds
 
 	open  sync.RWMutex // of wires, for who comes by way of package asleep
 	wires *kernel.Tripwires
 
-	mu    sync.Mutex       // the look at memory can outlive a cancelled dump
-	all   map[int]*sleeper // by pid on this host; nil: closed
-	files openFiles        // at this freeze
-	kept  kept             // by this dump
+	mu   sync.Mutex       // the look at memory can outlive a cancelled dump
+	all  map[int]*sleeper // by pid on this host; nil: closed
+	kept kept             // by this dump
 }
 
 type sleeper struct {
@@ -52,6 +51,7 @@ type thread struct {
 	tid, id int
 	dumped  kernel.Portrait
 	args    [5]uint64 // in its image
+	parent  bool      // at this freeze
 }
 
 // CRIU's files of the verdicts: see criu/include/vz/sleepers.h.
@@ -156,6 +156,17 @@ func (s *Sleepers) keep(those func(*sleeper) bool) {
 	})
 }
 
+// sift is keep on several processors.
+func (s *Sleepers) sift(those func(*sleeper) bool) {
+	quick.Map(slices.Collect(maps.Values(s.all)), func(p *sleeper) (_ struct{}) {
+		if !p.Dropped() && !those(p) {
+			p.Drop()
+		}
+		return
+	})
+	s.keep(func(*sleeper) bool { return true })
+}
+
 // orNone drops all after an error.
 func (s *Sleepers) orNone(err error) error {
 	if err != nil {
@@ -234,23 +245,25 @@ func (s *Sleepers) Frozen() error {
 		return nil
 	}
 	defer s.mu.Unlock()
-	s.files, s.kept = make(openFiles, len(s.ids)), kept{}
-	var still []byte
-	s.keep(func(p *sleeper) bool {
-		more, childless := still, true
-		if !s.sleeps(p, func(t *thread, now *kernel.Portrait) {
-			children := 0
-			if now.HasChildren {
-				children, childless = 1, false
-			}
-			more = appendWords(more, p.Host, t.tid, t.id, children)
-		}) || !s.files.look(s.wires, p) {
-			return false
-		}
-		still = more
-		p.Childless.Store(childless)
-		return true
+	s.kept = kept{}
+	for _, f := range s.files {
+		*f = openFile{id: f.id}
+	}
+	s.sift(func(p *sleeper) bool {
+		return s.sleeps(p, func(t *thread, now *kernel.Portrait) { t.parent = now.HasChildren }) && p.lookAtFiles(s.wires)
 	})
+	var still []byte
+	for _, p := range s.all {
+		p.Childless.Store(true)
+		for i := range p.threads {
+			t, children := &p.threads[i], 0
+			if t.parent {
+				children = 1
+				p.Childless.Store(false)
+			}
+			still = appendWords(still, p.Host, t.tid, t.id, children)
+		}
+	}
 	s.frozen.Store(true)
 	err := s.wires.Missed()
 	if err == nil {
@@ -270,11 +283,13 @@ func (s *Sleepers) Held(pids []int) error {
 	}
 	defer s.mu.Unlock()
 	told := map[kernel.ID]bool{} // whose wait would report a child's stop or continuation. Only the parent itself can tell whether it knows already
-	s.keep(func(p *sleeper) bool {
+	s.sift(func(p *sleeper) bool {
 		for i := range p.threads {
-			if now, ok := s.wires.Glance(p.threads[i].Thread); !ok || !slept(now) {
+			now, ok := s.wires.Glance(p.threads[i].Thread)
+			if !ok || !slept(now) {
 				return false
 			}
+			p.SamePages.Store(now.SamePages)
 		}
 		return s.frozen.Load()
 	})
@@ -304,7 +319,7 @@ func (s *Sleepers) Decide(calls blocked.Calls) error {
 		s.kept.list[p.ID] = p.listed(calls)
 	}
 	var list []byte
-	list, s.kept.copies = s.files.choose(all)
+	list, s.kept.copies = choose(all)
 	return quick.WriteFile(filepath.Join(s.dir, keptFile), list, 0o600)
 }
 
@@ -343,21 +358,28 @@ func (s *Sleepers) Thaw(calls blocked.Calls) {
 	}
 	defer s.mu.Unlock()
 	looked := s.frozen.Swap(false)
-	s.keep(func(p *sleeper) bool {
+	var sparing sync.Mutex
+	s.sift(func(p *sleeper) bool {
 		p.Childless.Store(false)
+		p.SamePages.Store(false)
 		for i := range p.threads {
 			t := &p.threads[i]
 			now, ok := s.wires.Glance(t.Thread)
 			if !ok || !looked || !slept(now) {
 				return false
 			}
-			calls.Spare(p.Process, t.tid, now.Result, func() {
+			set := func() {
 				s.open.RLock()
 				defer s.open.RUnlock()
 				if s.wires == nil || s.wires.Set(t.Thread) != nil {
 					p.Drop()
 				}
-			})
+			}
+			sparing.Lock()
+			spared := calls.Spare(p.Process, t.tid, now.Result, set)
+			if sparing.Unlock(); spared {
+				set()
+			}
 		}
 		return true
 	})

@@ -85,18 +85,20 @@ func (calls Calls) Args(tid int) ([5]uint64, bool) {
 	return [5]uint64(c.args[:]), ok
 }
 
-// Spare precedes [Calls.Thaw] for a frozen thread of p, whose call has this result if it has ended. Once the thread is sure to go on with that call, and before
-// it does, continues is called. Thaw leaves it alone if the kernel sees to that.
-func (calls Calls) Spare(p *asleep.Process, tid int, result int64, continues func()) {
+// Spare precedes [Calls.Thaw] for a frozen thread of p, whose call has this result if it has ended. It returns true if the kernel has the thread go on with that
+// call: Thaw then leaves it alone. Else continues is called once the thread is sure to go on, and before it does.
+func (calls Calls) Spare(p *asleep.Process, tid int, result int64, continues func()) bool {
 	p.Forget(observed{})
 	c, ok := calls[tid]
 	if result != interrupted && !c.shortened {
 		delete(calls, tid)
-		continues()
-	} else if ok {
+		return true
+	}
+	if ok {
 		c.mended = continues
 		calls[tid] = c
 	}
+	return false
 }
 
 // sleptFor is 0 if that is unknown.
