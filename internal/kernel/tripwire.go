@@ -17,7 +17,7 @@ import (
 type Tripwires struct {
 	*view
 	wires    *ebpf.Map
-	counters []*ebpf.Program
+	counters []*ebpf.Program // the last is that of pages
 	links    []link.Link
 
 	reader, glancer, fileReader *ebpf.Program
@@ -47,7 +47,8 @@ func NewTripwires(threads int) (_ *Tripwires, err error) {
 	if t.wires, err = ebpf.NewMap(&ebpf.MapSpec{Name: "vz_wires", Type: ebpf.Hash, KeySize: 8, ValueSize: 16, MaxEntries: uint32(2 * max(threads, 1))}); err != nil {
 		return nil, err
 	}
-	for point, code := range map[string]asm.Instructions{"sys_exit": t.count(true), "signal_deliver": t.count(false), "rss_stat": t.countPages()} {
+	for i, code := range []asm.Instructions{t.count(true), t.count(false), t.countPages()} {
+		point := []string{"sys_exit", "signal_deliver", "rss_stat"}[i]
 		p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_wire", Type: ebpf.RawTracepoint, License: license, Instructions: code})
 		if err != nil {
 			return nil, err
@@ -125,14 +126,19 @@ func (t *Tripwires) Set(thread Thread) error { return t.wires.Put(thread.at, wir
 func (t *Tripwires) SetPages(of Glance) error { return t.wires.Put(of.memory, wire{}) }
 
 // Missed tells why the counts cannot be relied on: the kernel skips a program that is running on the same processor already.
-func (t *Tripwires) Missed() error {
-	for _, p := range t.counters {
+func (t *Tripwires) Missed() error { return missed(t.counters[:len(t.counters)-1]) }
+
+// MissedPages does so for [Glance.SamePages].
+func (t *Tripwires) MissedPages() error { return missed(t.counters[len(t.counters)-1:]) }
+
+func missed(counters []*ebpf.Program) error {
+	for _, p := range counters {
 		info, err := p.Info()
 		if err != nil {
 			return err
 		}
-		if missed, _ := info.RecursionMisses(); missed > 0 { // every kernel with the other programs tells it
-			return fmt.Errorf("the kernel has not counted %d events", missed)
+		if n, _ := info.RecursionMisses(); n > 0 { // every kernel with the other programs tells it
+			return fmt.Errorf("the kernel has not counted %d events", n)
 		}
 	}
 	return nil

@@ -283,13 +283,14 @@ func (s *Sleepers) Held(pids []int) error {
 	}
 	defer s.mu.Unlock()
 	told := map[kernel.ID]bool{} // whose wait would report a child's stop or continuation. Only the parent itself can tell whether it knows already
+	counted := s.wires.MissedPages() == nil
 	s.sift(func(p *sleeper) bool {
 		for i := range p.threads {
 			now, ok := s.wires.Glance(p.threads[i].Thread)
 			if !ok || !slept(now) {
 				return false
 			}
-			p.SamePages.Store(now.SamePages)
+			p.SamePages.Store(now.SamePages && counted)
 		}
 		return s.frozen.Load()
 	})
