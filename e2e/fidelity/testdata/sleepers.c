@@ -9,6 +9,7 @@
 #include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/sem.h>
 #include <sys/shm.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -267,6 +268,24 @@ FIXTURE(kept_poll)
 	wake();
 }
 
+/* The container has no other System V object. */
+FIXTURE(late_namespaces)
+{
+	char text[16] = "";
+	int set, sysctl;
+
+	SLEEPER(doze());
+	ahead();
+	set = SYS(semget(IPC_PRIVATE, 1, 0600));
+	SYS(semctl(set, 0, SETVAL, 7)), SYS(setdomainname("late", 4));
+	sysctl = SYS(open("/proc/sys/net/core/somaxconn", O_WRONLY));
+	put(sysctl, "77"), close(sysctl);
+	freeze();
+	CHECK(semctl(set, 0, GETVAL) == 7 && !getdomainname(text, sizeof text) && !strcmp(text, "late"));
+	CHECK(got(SYS(open("/proc/sys/net/core/somaxconn", O_RDONLY)), "77\n"));
+	wake();
+}
+
 /* These have to be dumped again. The audit compares what the cases do not. */
 
 FIXTURE(woken_into_the_same_call)
@@ -344,6 +363,16 @@ FIXTURE(changed_constant)
 static char untouched[1 << 20];
 
 CHANGED(page, (void)0, poke(untouched + (1 << 19), 5), untouched[1 << 19] == 5)
+
+FIXTURE(changed_first_page)
+{
+	char *empty = (char *)SYS(mmap(NULL, 1 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0));
+
+	SLEEPER(doze(), CHECK(empty[1 << 19] == 5));
+	ahead();
+	poke(empty + (1 << 19), 5);
+	freeze(), wake();
+}
 
 static volatile char *private_copy(int file)
 {
