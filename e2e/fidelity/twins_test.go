@@ -84,7 +84,7 @@ func TestTwinsAreUpdated(t *testing.T) {
 
 func TestTwinsAreMadeAnew(t *testing.T) {
 	for fixture, want := range map[string]string{
-		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_file": "it is deleted", "orphan": "in another session",
+		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_directory": "no regular file", "orphan": "in another session",
 	} {
 		t.Run(fixture, func(t *testing.T) {
 			m := newTwinned(t, []string{"unfit_" + fixture}).changeAfterTheEarlyDump()

@@ -286,11 +286,18 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 		return err
 	}
 	g, gctx := errgroup.WithContext(ctx)
+	arming, warning := caution.Listen(gctx)
+	if share := s.stats.Throttled; share > 0 { // Arm waits for processes to read what is queued for them, and they need the time for that
+		if err := errors.Join(s.cfg.Engine.Throttle(ctx, s.attempt, 1), s.cfg.Engine.Arm(arming, s.attempt)); err != nil {
+			return err
+		}
+		s.throttle(ctx, share)
+	} else {
+		g.Go(func() error { return s.cfg.Engine.Arm(arming, s.attempt) })
+	}
 	// Whatever changed until now is not left for the freeze. With a change tracker that costs little.
 	g.Go(func() error { return s.round(gctx) })
 	g.Go(func() error { return s.memoryRound(gctx) })
-	arming, warning := caution.Listen(gctx)
-	g.Go(func() error { return s.cfg.Engine.Arm(arming, s.attempt) })
 	if err := g.Wait(); err != nil {
 		return err
 	}

@@ -42,6 +42,15 @@ func (e *sleepy) Throttle(_ context.Context, _ migrate.Attempt, share float64) e
 	return nil
 }
 
+func (e *sleepy) Arm(ctx context.Context, a migrate.Attempt) error {
+	e.mu.Lock()
+	slow := e.slow
+	if e.mu.Unlock(); slow {
+		return errors.New("it has no time to read its messages")
+	}
+	return e.Runtime.Arm(ctx, a)
+}
+
 func (e *sleepy) CopyMemory(ctx context.Context, a migrate.Attempt) (memory.Source, error) {
 	s, err := e.Runtime.CopyMemory(ctx, a)
 	return sleepyMemory{s, e}, err
@@ -99,6 +108,7 @@ func (e *keeper) UpdateTwins(ctx context.Context, a migrate.Attempt, dir string,
 func (e *keeper) CompareTwins(migrate.Attempt, string) error     { return e.misfit }
 func (*keeper) FollowMemory(migrate.Attempt)                     {}
 func (*keeper) DiscardTwins(migrate.Attempt) error               { return nil }
+func (*keeper) FreeInodes(migrate.Attempt) error                 { return nil }
 func (*keeper) HashCache(migrate.Attempt) rootcopy.Cache         { return nil }
 func (e *keeper) Keeper(migrate.Attempt) (rootcopy.Keeper, bool) { return nil, e.replica }
 
@@ -189,7 +199,7 @@ func TestTwinsThatDoNotPayAreNoWarning(t *testing.T) {
 	}
 }
 
-// Each freeze ends the throttling.
+// Each freeze ends the throttling, and Arm interrupts it.
 func TestThrottledAgainAfterAnEarlyFreeze(t *testing.T) {
 	var source *sleepy
 	s := twinStage(t, func(s *stage, from *sleepy, _ *keeper) {

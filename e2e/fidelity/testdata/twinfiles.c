@@ -60,6 +60,22 @@ FIXTURE(fits_memfds)
 	CHECK(pwrite(old, "n", 1, 0) == 1 && !strcmp(view, "nld") && got(sealed, "ed") && fcntl(sealed, F_GET_SEALS) == F_SEAL_WRITE);
 }
 
+FIXTURE(fits_deleted_files)
+{
+	int fd = file("f", 1, 'o'), replaced, reader;
+	char c, *view;
+
+	early();
+	reader = SYS(open("f", O_RDONLY));
+	SYS(unlink("f") | pwrite(fd, "n", 1, 9 * PAGE));
+	view = map(1, MAP_SHARED, replaced = file("g", 1, 'g'), 0);
+	SYS(close(file("h", 1, 'h')) | rename("h", "g"));
+	last();
+	view[0] = 'v';
+	CHECK(pwrite(fd, "w", 1, 0) == 1 && pread(reader, &c, 1, 0) == 1 && c == 'w' && pread(reader, &c, 1, 9 * PAGE) == 1 && c == 'n' && access("f", F_OK));
+	CHECK(pread(replaced, &c, 1, 0) == 1 && c == 'v' && pread(SYS(open("g", O_RDONLY)), &c, 1, 0) == 1 && c == 'h');
+}
+
 /* Both dumps name the same path. */
 FIXTURE(fits_replaced_file)
 {

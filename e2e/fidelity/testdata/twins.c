@@ -253,16 +253,16 @@ FIXTURE(unfit_terminal)
 	SYS(close(fd));
 }
 
-FIXTURE(unfit_deleted_file)
+FIXTURE(unfit_deleted_directory)
 {
-	int fd = file("f", 1, 'o');
-	char c;
+	struct stat st;
+	int fd;
 
 	early();
-	SYS(unlink("f"));
-	SYS(pwrite(fd, "n", 1, 0));
+	fd = SYS(mkdir("d", 0700) ?: open("d", O_RDONLY));
+	SYS(rmdir("d"));
 	last();
-	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'n');
+	CHECK(!fstat(fd, &st) && st.st_nlink == 0);
 }
 
 FIXTURE(unfit_orphan)

@@ -72,6 +72,9 @@ func (s *Sleepers) add(p *sleeper) error {
 			t.args = [5]uint64{r.GetDi(), r.GetSi(), r.GetDx(), r.GetR10(), r.GetR8()}
 			return false
 		})
+		if errors.Is(err, os.ErrNotExist) { // the thread has started since
+			return nil
+		}
 		if err != nil {
 			return err
 		}

@@ -46,8 +46,13 @@ type Record[M proto.Message] struct {
 }
 
 // Records decodes an image of such. size tells how much data an entry has. A missing image, nil, has none.
-func Records[M proto.Message](raw []byte, entry M, size func(M) uint32) (all []Record[M], err error) {
-	for raw = raw[min(headerSize(raw), len(raw)):]; len(raw) > 0; {
+func Records[M proto.Message](raw []byte, entry M, size func(M) uint32) ([]Record[M], error) {
+	return FurtherRecords(raw[min(headerSize(raw), len(raw)):], entry, size)
+}
+
+// FurtherRecords is Records for what DecodeFirst has returned.
+func FurtherRecords[M proto.Message](raw []byte, entry M, size func(M) uint32) (all []Record[M], err error) {
+	for len(raw) > 0 {
 		m := entry.ProtoReflect().New().Interface().(M)
 		if raw, err = decodeNext(raw, m); err != nil {
 			return nil, err

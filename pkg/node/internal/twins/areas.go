@@ -72,8 +72,9 @@ func (p *process) namedFiles() []uint32 {
 
 // plain tells whether an area is private memory that one call of mmap makes.
 func plain(a *area) bool {
+	flags := a.GetFlags() &^ (unix.MAP_NORESERVE | unix.MAP_GROWSDOWN)
 	return a.GetStatus()&^(areaHeap|areaStack) == areaRegular|areaPrivateAnonymous &&
-		a.GetFlags()&^(unix.MAP_NORESERVE|unix.MAP_GROWSDOWN) == unix.MAP_PRIVATE|unix.MAP_ANONYMOUS && len(a.ProtoReflect().GetUnknown()) == 0
+		(flags == unix.MAP_PRIVATE|unix.MAP_ANONYMOUS || flags == unix.MAP_DROPPABLE|unix.MAP_ANONYMOUS) && len(a.ProtoReflect().GetUnknown()) == 0
 }
 
 // continues tells whether an area maps what a former one did at its beginning, whatever the protection.
@@ -179,6 +180,7 @@ func (u *Update) planArea(c *change, a *area) error {
 	case plain(a):
 	case len(a.ProtoReflect().GetUnknown()) > 0:
 		return errors.New("it is of an unknown kind")
+	case status == areaPrivateAnonymous && flags == unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_LOCKED:
 	case status == areaSharedFile && u.mappedBefore(c.pid(), a):
 		return errors.New("it was mapped there before, and may keep a lock")
 	case status&^areaHeap == areaPrivateFile && flags == unix.MAP_PRIVATE, status == areaSharedFile && flags == unix.MAP_SHARED:
@@ -187,7 +189,7 @@ func (u *Update) planArea(c *change, a *area) error {
 			return err
 		}
 	default:
-		return errors.New("no update maps that")
+		return fmt.Errorf("no update maps one with the status %#x and the flags %#x", status, flags)
 	}
 	if protection&unix.PROT_WRITE == 0 && count(c.now.pages, a) > 0 {
 		c.areas.protect = append(c.areas.protect, call(unix.SYS_MPROTECT, start, size, protection))

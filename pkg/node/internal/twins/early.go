@@ -15,6 +15,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
 	file_lock "github.com/checkpoint-restore/go-criu/v7/crit/images/file-lock"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/mm"
+	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -37,6 +38,7 @@ const (
 	fieldZombieUIDs   protowire.Number = 1005
 	fieldZombieGIDs   protowire.Number = 1006
 	fieldNetlinkType  protowire.Number = 1000 // of netlink_sk_entry
+	fieldNanoseconds  protowire.Number = 1000 // of timeval
 )
 
 // Fields of CRIU's that go-criu lacks.
@@ -62,10 +64,10 @@ func (d *dump) unfit(mounts mountTables) error {
 			return errors.New("a lease would hold up the copy of its file")
 		}
 	}
-	for id, f := range d.files {
+	for _, f := range d.files {
 		socket := f.GetUsk().GetMntId()
-		if mounts.bound[socket] && len(f.GetUsk().GetName()) > 0 || d.onBind(mounts, id) && d.remaps[id] != nil || f.Fifo != nil && d.onBind(mounts, f.Fifo.GetRegfId()) {
-			return errors.New("they would make or open a socket, a FIFO or a deleted file in a bind mount")
+		if mounts.bound[socket] && len(f.GetUsk().GetName()) > 0 || f.Fifo != nil && d.onBind(mounts, f.Fifo.GetRegfId()) {
+			return errors.New("they would make or open a socket or a FIFO in a bind mount")
 		}
 	}
 	type object struct{ kind, id uint32 }
@@ -150,6 +152,9 @@ func (s *Set) calm(taken time.Duration) error {
 		}
 	}
 	if err := edit(d, lockImage, &file_lock.FileLockEntry{}, func(*file_lock.FileLockEntry) bool { return false }); err != nil {
+		return err
+	}
+	if err := edit(d, "remap-fpath.img", &remap.RemapFilePathEntry{}, func(r *remap.RemapFilePathEntry) bool { return !s.withheld(r.GetOrigId()) }); err != nil {
 		return err
 	}
 	holders := map[uint32]*process{}

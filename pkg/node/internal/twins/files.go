@@ -34,11 +34,12 @@ type fileChanges struct {
 	instances map[uint32]instance
 
 	// The agent's descriptors. They are -1 until they are opened.
-	own    map[uint32]int // by the id in the early dump
-	made   map[uint32]int // by that in the last
-	others map[uint32]int // the other ends of new pipes and connections, by the same
-	mapped map[opening]int
-	memfds map[uint64]int // new ones, by inode
+	own     map[uint32]int // by the id in the early dump
+	made    map[uint32]int // by that in the last
+	others  map[uint32]int // the other ends of new pipes and connections, by the same
+	mapped  map[opening]int
+	memfds  map[uint64]int          // new ones, by inode
+	deleted map[uint32]*deletedFile // by the number of their images
 
 	unwatches []func() error
 	makers    []func(*opener) error
@@ -61,7 +62,7 @@ type naming struct {
 func newFileChanges() fileChanges {
 	return fileChanges{
 		pairs: pairs{map[uint32]uint32{}, map[uint32]uint32{}}, unfit: map[uint32]error{}, edits: map[uint32][]fileChange{}, named: map[naming]error{},
-		explained: map[uint32]bool{}, written: map[uint64]bool{}, memfds: map[uint64]int{}, instances: map[uint32]instance{},
+		explained: map[uint32]bool{}, written: map[uint64]bool{}, memfds: map[uint64]int{}, deleted: map[uint32]*deletedFile{}, instances: map[uint32]instance{},
 		own: map[uint32]int{}, made: map[uint32]int{}, others: map[uint32]int{}, mapped: map[opening]int{},
 	}
 }
@@ -79,6 +80,10 @@ func (f *fileChanges) closeFiles() {
 	closeAll(f.others)
 	closeAll(f.mapped)
 	closeAll(f.memfds)
+	for _, d := range f.deleted {
+		unix.Close(d.fd)
+	}
+	clear(f.deleted)
 }
 
 // pair returns false if either is another already, or no update makes one the other.
@@ -167,7 +172,7 @@ func (u *Update) comparable(in *dump, was, now uint32) (a, b *fdinfo.FileEntry, 
 	x, y := in.remaps[was], u.last.remaps[now]
 	same := func() bool {
 		if x.GetRemapType() == remap.RemapType_GHOST {
-			return bytes.Equal(in.rest[fmt.Sprintf("ghost-file-%x.img", x.GetRemapId())], u.last.rest[fmt.Sprintf("ghost-file-%x.img", y.GetRemapId())])
+			return bytes.Equal(in.rest[deletedImage(x)], u.last.rest[deletedImage(y)])
 		}
 		return x.GetRemapType() != remap.RemapType_LINKED && x.GetRemapId() == y.GetRemapId()
 	}

@@ -191,7 +191,7 @@ func (u *Update) completePages(c *change) error {
 	spoil := func(page uint64) {
 		if named.Has(page) {
 			p.has.Remove(page, 1)
-		} else if a := c.now.areaAt(page * memory.PageSize); a != nil && a.GetFlags()&unix.MAP_PRIVATE != 0 {
+		} else if a := c.now.areaAt(page * memory.PageSize); a != nil && a.GetFlags()&unix.MAP_SHARED == 0 {
 			p.has.Add(page, 1)
 		}
 	}

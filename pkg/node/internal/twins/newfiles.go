@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
-	"github.com/checkpoint-restore/go-criu/v7/crit/images/regfile"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -114,7 +113,7 @@ func (u *Update) maker(id uint32, f *fdinfo.FileEntry) (make maker, err error) {
 	if f.Reg != nil {
 		f.Reg.Pos = nil
 		return func(o *opener) (int, error) {
-			return o.open(u.last.files[id].Reg, int(u.last.files[id].Reg.GetFlags()))
+			return o.open(id, int(u.last.files[id].Reg.GetFlags()))
 		}, u.checkPath(id)
 	}
 	if m := u.last.files[id].Memfd; m != nil {
@@ -127,7 +126,7 @@ func (u *Update) maker(id uint32, f *fdinfo.FileEntry) (make maker, err error) {
 		if ownerOf(u.last.files[file]).GetPid() != 0 {
 			return nil, errors.New("it sends signals")
 		}
-		return func(o *opener) (int, error) { return o.openFIFO(u.last.files[file].Reg) }, u.checkPath(file)
+		return func(o *opener) (int, error) { return o.openFIFO(file) }, u.checkPath(file)
 	}
 	part, flags := field(f, "flags")
 	if flags == nil || part.Get(flags).Uint()&^(unix.O_ACCMODE|settable) != 0 {
@@ -179,13 +178,13 @@ func pidfdMaker(entry proto.Message) (maker, error) {
 }
 
 // openFIFO does not wait for the other end.
-func (o *opener) openFIFO(f *regfile.RegFileEntry) (int, error) {
-	both, err := o.open(f, unix.O_RDWR)
+func (o *opener) openFIFO(id uint32) (int, error) {
+	both, err := o.open(id, unix.O_RDWR)
 	if err != nil {
 		return -1, err
 	}
 	defer unix.Close(both)
-	return o.open(f, int(f.GetFlags()))
+	return o.open(id, int(o.u.last.files[id].Reg.GetFlags()))
 }
 
 // pairOf returns the agent's descriptors of the two that a call makes. Their address is its argument at a place.

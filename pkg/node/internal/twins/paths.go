@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fsnotify"
-	"github.com/checkpoint-restore/go-criu/v7/crit/images/regfile"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
@@ -85,11 +84,11 @@ func (u *Update) checkPath(id uint32) error {
 		return u.planMemfd(f.Memfd)
 	case f.GetReg() == nil || f.Reg.GetExt() || len(f.Reg.ProtoReflect().GetUnknown())+len(f.ProtoReflect().GetUnknown()) > 0:
 		return errors.New("it has no path")
-	case u.last.remaps[id] != nil:
-		return errors.New("it is deleted")
 	}
 	_, err := u.rootFor(f.Reg.GetMntId(), f.Reg.GetName())
-	u.explained[id] = true
+	if u.explained[id] = true; err == nil && u.last.remaps[id] != nil {
+		err = u.planDeleted(f.Reg, u.last.remaps[id])
+	}
 	return err
 }
 
@@ -138,21 +137,31 @@ func (o *opener) make(number uintptr, args ...any) (int, error) {
 // openFlags are those that openat2 takes and an open file keeps.
 const openFlags = unix.O_ACCMODE | settable | unix.O_SYNC | unix.O_DIRECT | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_NOATIME | unix.O_PATH
 
-// open checks the file as a restore does.
-func (o *opener) open(f *regfile.RegFileEntry, flags int) (int, error) {
-	root, err := o.u.rootFor(f.GetMntId(), f.GetName())
+func (o *opener) openPath(mount int32, name string, flags int) (int, error) {
+	root, err := o.u.rootFor(mount, name)
 	if _, given := o.roots[root]; err == nil && !given {
 		o.roots[root], err = o.Give(root)
 	}
-	if flags &= openFlags; flags&unix.O_PATH == 0 {
+	if flags&unix.O_PATH == 0 {
 		flags |= unix.O_NOCTTY
 	}
 	how, fd := unix.OpenHow{Flags: uint64(flags), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_SYMLINKS}, -1
 	for try := 0; err == nil && fd < 0; try++ {
-		fd, err = o.make(unix.SYS_OPENAT2, o.roots[root], []byte(f.GetName()+"\x00"), inject.Bytes(&how), unix.SizeofOpenHow)
+		fd, err = o.make(unix.SYS_OPENAT2, o.roots[root], []byte(name+"\x00"), inject.Bytes(&how), unix.SizeofOpenHow)
 		if errors.Is(err, unix.EAGAIN) && try < 100 { // any rename on the host can interrupt the lookup
 			err = nil
 		}
+	}
+	return fd, err
+}
+
+// open opens a file of the last dump, and checks it as a restore does.
+func (o *opener) open(id uint32, flags int) (fd int, err error) {
+	f := o.u.last.files[id].Reg
+	if r := o.u.last.remaps[id]; r != nil {
+		fd, err = unix.Open(carry.OwnPath(o.u.deleted[r.GetRemapId()].fd), flags&openFlags&^unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	} else {
+		fd, err = o.openPath(f.GetMntId(), f.GetName(), flags&openFlags)
 	}
 	var st unix.Stat_t
 	if err == nil {
@@ -167,9 +176,9 @@ func (o *opener) open(f *regfile.RegFileEntry, flags int) (int, error) {
 	return fd, err
 }
 
-// openMapped also makes the new memfds.
+// openMapped also makes the new memfds and deleted files.
 func (u *Update) openMapped() error {
-	if len(u.mapped)+len(u.memfds) == 0 {
+	if len(u.mapped)+len(u.memfds)+len(u.deleted) == 0 {
 		return nil
 	}
 	return inject.Run(u.guest, func(s *inject.Session) error {
@@ -179,11 +188,16 @@ func (u *Update) openMapped() error {
 					return fmt.Errorf("make a memfd: %w", err)
 				}
 			}
+			for _, d := range u.deleted {
+				if err := o.makeDeleted(d); err != nil {
+					return fmt.Errorf("make the deleted file %q: %w", d.place.GetName(), err)
+				}
+			}
 			for file := range u.mapped {
 				if f := u.last.files[file.id]; f.Memfd != nil {
 					u.mapped[file], err = u.openMemfd(f.Memfd, file.flags, true)
 				} else {
-					u.mapped[file], err = o.open(f.Reg, file.flags)
+					u.mapped[file], err = o.open(file.id, file.flags)
 				}
 				if err != nil {
 					return err
