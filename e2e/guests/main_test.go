@@ -112,6 +112,9 @@ func (g *guest) migrate(t *testing.T, args ...string) time.Duration {
 	if len(args) == 0 && !cluster.Live(m.Mode) {
 		t.Fatalf("it moved in mode %s", m.Mode)
 	}
+	if m.Stats.EarlyPause > 0 {
+		t.Logf("twins: %d %s; longest earlier pause %v", m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause)
+	}
 	g.node, g.destination = g.destination, g.node
 	return m.Stats.Frozen
 }

@@ -1,11 +1,13 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/zeebo/blake3"
 
@@ -53,7 +55,7 @@ func sumOfSleepers(files []File) []File {
 		return nil
 	}
 	sum, h := File{Set: setSleepers, Name: "all"}, blake3.New()
-	for _, f := range files {
+	for _, f := range slices.SortedFunc(slices.Values(files), func(a, b File) int { return cmp.Compare(a.Name, b.Name) }) { // a large one overtakes small ones
 		sum.Size += f.Size
 		fmt.Fprintln(h, f.Name, f.Digest)
 	}

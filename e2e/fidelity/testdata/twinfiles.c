@@ -113,6 +113,7 @@ FIXTURE(fits_sockets)
 	set_option(client, SOL_SOCKET, SO_SNDBUF, 20000);
 	sender = connected(SOCK_DGRAM, "/tmp/twins.log", 0), named = bound(SOCK_DGRAM, "/tmp/twins.named", 0);
 	udp = bound(SOCK_DGRAM, "127.0.0.1", 0), tcp = bound(SOCK_STREAM, "127.0.0.1", 0);
+	SYS(fcntl(udp, F_SETOWN, getpid()));
 	put(connected(SOCK_DGRAM, "127.0.0.1", port_of(udp)), "datagram");
 	SYS(bind(netlink = SYS(socket(AF_NETLINK, SOCK_DGRAM, NETLINK_ROUTE)), (void *)&at, sizeof at));
 	last();
@@ -120,7 +121,7 @@ FIXTURE(fits_sockets)
 	CHECK(got(pair[1], "one") && got(pair[1], "two") && got(halved[0], "bye") && got(halved[0], "") && got(log, "logged") && got(server, "hello") && got(named, "named"));
 	CHECK(!getsockopt(server, SOL_SOCKET, SO_PEERCRED, &peer, &size) && peer.pid == getpid() && peer.uid == 0 && get_option(client, SOL_SOCKET, SO_SNDBUF) == 40000);
 	CHECK(!getpeername(client, &name.any, &name.size) && !strcmp(name.un.sun_path, "/tmp/twins.stream") && got(udp, "datagram"));
-	CHECK(connected(SOCK_STREAM, "127.0.0.1", port_of(tcp)) >= 0 && get_option(netlink, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM);
+	CHECK(connected(SOCK_STREAM, "127.0.0.1", port_of(tcp)) >= 0 && get_option(netlink, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM && fcntl(udp, F_GETOWN) == getpid());
 }
 
 static int locked(const char *name)

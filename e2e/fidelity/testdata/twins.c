@@ -34,6 +34,16 @@ FIXTURE(fits_mappings)
 	CHECK(all((char *)SYS(mremap(room, 32 * PAGE, 2000 * PAGE, MREMAP_MAYMOVE)), 8, 'r')); /* it is one mapping */
 }
 
+/* Its image is too large to go over with the small ones. */
+FIXTURE(fits_sleeper_with_many_mappings)
+{
+	pid_t child = CHILD(for (int i = 0; i < 2000; i++) SYS(mmap(NULL, PAGE, i % 2 ? RW : PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)));
+
+	early();
+	last();
+	SYS(kill(child, SIGKILL));
+}
+
 FIXTURE(fits_shared_memory)
 {
 	int memfd = SYS(memfd_create("m", 0)), large = file("/dev/shm/large", 100, 'l'), small = file("/dev/shm/small", 1, 's'), inside;

@@ -45,6 +45,7 @@ type fileChanges struct {
 	makers    []func(*opener) error
 	sockets   []uint32 // those that CRIU makes
 	contents  []func() error
+	owned     []uint32 // new files that name a process for their signals
 }
 
 type fileChange func(fd int) error

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -73,8 +74,11 @@ func (u *Update) planFile(id uint32) (err error) {
 	if f == nil {
 		return errors.New("the images lack a file")
 	}
-	if u.made[id] = -1; ownerOf(f).GetPid()|ownerOf(f).GetSignum() != 0 {
+	if u.made[id] = -1; take(proto.CloneOf(f), "flags")&unix.O_ASYNC != 0 {
 		return errors.New("it sends signals")
+	}
+	if ownerOf(f).GetPid()|ownerOf(f).GetSignum() != 0 {
+		u.owned = append(u.owned, id)
 	}
 	if f.Isk != nil {
 		if u.sockets = append(u.sockets, id); f.Isk.GetType() == unix.SOCK_RAW || f.Isk.GetProto() != unix.IPPROTO_TCP && f.Isk.GetProto() != unix.IPPROTO_UDP {
@@ -123,7 +127,7 @@ func (u *Update) maker(id uint32, f *fdinfo.FileEntry) (make maker, err error) {
 	if f.Fifo != nil {
 		file := f.Fifo.GetRegfId()
 		f.Fifo.RegfId = nil
-		if ownerOf(u.last.files[file]).GetPid() != 0 {
+		if o := ownerOf(u.last.files[file]); o.GetPid()|o.GetSignum() != 0 || u.last.files[file].GetReg().GetFlags()&unix.O_ASYNC != 0 {
 			return nil, errors.New("it sends signals")
 		}
 		return func(o *opener) (int, error) { return o.openFIFO(file) }, u.checkPath(file)
@@ -199,6 +203,20 @@ func (o *opener) pairOf(number uintptr, place int, args ...any) (ends [2]int, er
 	return ends, errors.Join(err, failed)
 }
 
+// setOwner tells a new file whom to signal. The kernel notes the ids of the caller, which decide whom a signal may reach.
+func (o *opener) setOwner(id uint32) error {
+	owner, own := ownerOf(o.u.last.files[id]), make([]byte, 12)
+	return o.Lend(o.u.made[id], func(fd int) error {
+		if err := errors.Join(o.Do(unix.SYS_FCNTL, fd, unix.F_SETSIG, int(owner.GetSignum())), o.Do(unix.SYS_GETRESUID, own[:4], own[4:8], own[8:])); err != nil || owner.GetPid() == 0 {
+			return err
+		}
+		return errors.Join(
+			o.Do(unix.SYS_SETRESUID, int(owner.GetUid()), int(owner.GetEuid()), -1),
+			o.Do(unix.SYS_FCNTL, fd, unix.F_SETOWN_EX, inject.Bytes(&[2]uint32{owner.GetPidType(), owner.GetPid()})),
+			o.Do(unix.SYS_SETRESUID, int(binary.NativeEndian.Uint32(own)), int(binary.NativeEndian.Uint32(own[4:])), -1))
+	})
+}
+
 func (u *Update) hostID(id uint64) (int, error) {
 	if !u.guest.Container.Spec.Privileged && id >= cluster.IDRange {
 		return 0, fmt.Errorf("the id %d is not the container's", id)
@@ -213,6 +231,7 @@ func (u *Update) makeSockets() error {
 	}
 	for _, id := range u.sockets {
 		socket := proto.CloneOf(u.last.files[id].Isk)
+		socket.Fown.Pid, socket.Fown.Signum = new(uint32), new(uint32)               // see setOwner
 		for _, field := range []protowire.Number{fieldCreatorUID, fieldCreatorGID} { // CRIU is outside of the user namespace
 			creator, _ := criuimg.TakeNumber(socket, field)
 			host, err := u.hostID(creator)

@@ -143,6 +143,11 @@ func (u *Update) changeTables() error {
 				err = step()
 			}
 		}
+		for _, id := range u.owned {
+			if err == nil {
+				err = u.withOpener(s, func(o *opener) error { return o.setOwner(id) })
+			}
+		}
 		if err != nil {
 			return err
 		}

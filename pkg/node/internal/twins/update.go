@@ -250,7 +250,6 @@ func (u *Update) announce() error {
 		return c.fresh() || c.moved || len(c.was.threads)+len(c.now.threads) > 2 && !c.kept || len(c.settings) > 0 || !c.table.none()
 	}) {
 		u.guest.Changed(c.twin.host())
-		c.twin.disturbed = false
 	}
 	return nil
 }
