@@ -26,19 +26,20 @@ import (
 
 // Fields of our patches.
 const (
-	fieldTaken        protowire.Number = 1000 // of timens_entry
-	fieldDue          protowire.Number = 1000 // of timerfd_entry
-	fieldCreatorUID   protowire.Number = 1000 // of inet_sk_entry, and the next
-	fieldCreatorGID   protowire.Number = 1001
-	fieldRobustFirst  protowire.Number = 1002 // of thread_core_entry, and the next two
-	fieldRobustOffset protowire.Number = 1003
-	fieldRobustLast   protowire.Number = 1004
-	fieldCPUTimers    protowire.Number = 1000 // of thread_core_entry
-	fieldMemory       protowire.Number = 1000 // of task_core_entry, and the next two
-	fieldZombieUIDs   protowire.Number = 1005
-	fieldZombieGIDs   protowire.Number = 1006
-	fieldNetlinkType  protowire.Number = 1000 // of netlink_sk_entry
-	fieldNanoseconds  protowire.Number = 1000 // of timeval
+	fieldTaken          protowire.Number = 1000 // of timens_entry
+	fieldDue            protowire.Number = 1000 // of timerfd_entry
+	fieldCreatorUID     protowire.Number = 1000 // of inet_sk_entry, and the next
+	fieldCreatorGID     protowire.Number = 1001
+	fieldRobustFirst    protowire.Number = 1002 // of thread_core_entry, and the next two
+	fieldRobustOffset   protowire.Number = 1003
+	fieldRobustLast     protowire.Number = 1004
+	fieldCPUTimers      protowire.Number = 1000 // of thread_core_entry, and the next
+	fieldThreadSettings protowire.Number = 1001
+	fieldMemory         protowire.Number = 1000 // of task_core_entry, and the next two
+	fieldZombieUIDs     protowire.Number = 1005
+	fieldZombieGIDs     protowire.Number = 1006
+	fieldNetlinkType    protowire.Number = 1000 // of netlink_sk_entry
+	fieldNanoseconds    protowire.Number = 1000 // of timeval
 )
 
 // Fields of CRIU's that go-criu lacks.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	core_x86 "github.com/checkpoint-restore/go-criu/v7/crit/images/core-x86"
 	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
 	criu_sa "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-sa"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
@@ -33,8 +34,18 @@ func (u *Update) compareProgram(c *change) error {
 	if !vdso.Is(u.stored(now.pid, now.vdso().GetStart(), now.vdso().GetEnd())) { // only a restore makes a proxy for it
 		return errors.New("it has started a program under another kernel")
 	}
+	if !survivesExec(was.threads[0].core) {
+		return errors.New("it has started a program, and has a personality, a segment register or CPUID turned off")
+	}
 	c.execs, c.was = true, was.executed(now)
 	return u.planMapped(now.mm.GetExeFileId(), unix.O_PATH)
+}
+
+// survivesExec tells whether a thread has none of the rare settings that an exec may reset.
+func survivesExec(core *criu_core.CoreEntry) bool {
+	const noCPUID = 7 // of vz_thread_entry
+	off, _ := criuimg.TakeNumber(criuimg.TakeMessage(proto.CloneOf(core.ThreadCore), fieldThreadSettings), noCPUID)
+	return off == 0 && core.Tc.GetPersonality() == 0 && !slices.ContainsFunc(core.ThreadInfo.Tls, func(d *core_x86.UserDescT) bool { return d.GetLimit() != 0 })
 }
 
 // executed is what [Update.exec] leaves of a process on its way to another.

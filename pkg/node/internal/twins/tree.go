@@ -146,9 +146,13 @@ func (u *Update) checkPlace(c *change, before *pstree.PstreeEntry) error {
 
 // born is what a new thread or process has of the thread that makes it.
 func born(core *criu_core.CoreEntry) *criu_core.CoreEntry {
+	const resetOnFork = 0x40000000 // SCHED_RESET_ON_FORK
 	core = proto.CloneOf(core)
 	own := core.ThreadCore
 	core.ThreadInfo.ClearTidAddr, own.FutexRla, own.PdeathSig = new(uint64), new(uint64), nil
+	if own.SchedPolicy != nil {
+		*own.SchedPolicy &^= resetOnFork
+	}
 	criuimg.TakeNumbers(own, fieldCPUTimers)
 	return core
 }
