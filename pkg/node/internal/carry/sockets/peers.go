@@ -147,9 +147,11 @@ func (u *Peers) pair(ends map[uint32]end, rows []nlmsg.Message) {
 // Since implements [carry.Follower]. A connection keeps its credentials for life.
 func (u *Peers) Since(early carry.Unit, made func(carry.Ref) bool) error {
 	old := func(c connection) bool { return !made(c.Ends[0].Ref) && !made(c.Ends[1].Ref) }
-	reset := func(c connection) bool { return c.Ends[0].Reset || c.Ends[1].Reset }
-	if slices.ContainsFunc(early.(*Peers).Connections, reset) || slices.ContainsFunc(u.Connections, func(c connection) bool { return old(c) && reset(c) }) {
-		return errors.New("a unix connection was reset")
+	resets := func(all []connection) []connection {
+		return slices.DeleteFunc(slices.Clone(all), func(c connection) bool { return !old(c) || !c.Ends[0].Reset && !c.Ends[1].Reset })
+	}
+	if !slices.Equal(resets(early.(*Peers).Connections), resets(u.Connections)) {
+		return errors.New("a unix connection was reset, or has been told of that")
 	}
 	u.Connections = slices.DeleteFunc(u.Connections, old)
 	return nil
