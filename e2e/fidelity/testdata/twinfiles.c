@@ -2,13 +2,14 @@
 #include "twins.h"
 #include <linux/aio_abi.h>
 #include <linux/netlink.h>
+#include <poll.h>
 #include <sys/file.h>
 #include <sys/inotify.h>
 #include <sys/signalfd.h>
 
 FIXTURE(fits_new_files)
 {
-	int fd, dir, counter, set, timer, signals, pipes[2], fifo, moved[2], pidfd;
+	int fd, dir, counter, set, timer, signals, pipes[2], fifo, lonely, moved[2], pidfd;
 	struct signalfd_siginfo signal;
 	struct epoll_event fired[2];
 	char *copy, *view, c;
@@ -34,12 +35,14 @@ FIXTURE(fits_new_files)
 	SYS(close(pipes[1]));
 	SYS(mkfifo("fifo", 0600));
 	put(fifo = SYS(open("fifo", O_RDWR)), "queued");
+	lonely = SYS(mkfifo("lonely", 0600) ?: open("lonely", O_RDONLY | O_NONBLOCK));
 	put(moved[1], "moved");
 	SYS(dup2(moved[0], 90) | close(moved[0]));
 	watch(set, EPOLL_CTL_ADD, counter, 1);
 	watch(set, EPOLL_CTL_ADD, timer, 2);
 	last();
 	view[PAGE] = 'v';
+	CHECK(poll(&(struct pollfd){ lonely, POLLIN }, 1, 0) == 0);
 	CHECK(lseek(fd, 0, SEEK_CUR) == 5 && pread(fd, &c, 1, PAGE) == 1 && c == 'v' && copy[0] == 'c' && copy[1] == 'f' && !faccessat(dir, "f", F_OK, 0));
 	CHECK(epoll_wait(set, fired, 2, 0) == 1 && fired[0].data.u64 == 1 && !eventfd_read(counter, &count) && count == 4 && eventfd_read(counter, &count));
 	CHECK(!syscall(SYS_pidfd_send_signal, pidfd, SIGUSR1, NULL, 0) && read(signals, &signal, sizeof signal) > 0 && signal.ssi_signo == SIGUSR1);

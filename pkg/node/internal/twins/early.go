@@ -40,6 +40,7 @@ const (
 	fieldZombieGIDs     protowire.Number = 1006
 	fieldNetlinkType    protowire.Number = 1000 // of netlink_sk_entry
 	fieldNanoseconds    protowire.Number = 1000 // of timeval
+	fieldNoHangUp       protowire.Number = 1000 // of fifo_entry
 )
 
 // Fields of CRIU's that go-criu lacks.

@@ -125,12 +125,8 @@ func (u *Update) maker(id uint32, f *fdinfo.FileEntry) (make maker, err error) {
 		return func(*opener) (int, error) { return u.openMemfd(m, int(m.GetFlags()), false) }, u.checkPath(id)
 	}
 	if f.Fifo != nil {
-		file := f.Fifo.GetRegfId()
 		f.Fifo.RegfId = nil
-		if o := ownerOf(u.last.files[file]); o.GetPid()|o.GetSignum() != 0 || u.last.files[file].GetReg().GetFlags()&unix.O_ASYNC != 0 {
-			return nil, errors.New("it sends signals")
-		}
-		return func(o *opener) (int, error) { return o.openFIFO(file) }, u.checkPath(file)
+		return u.fifoMaker(u.last.files[id].Fifo)
 	}
 	part, flags := field(f, "flags")
 	if flags == nil || part.Get(flags).Uint()&^(unix.O_ACCMODE|settable) != 0 {
@@ -179,16 +175,6 @@ func pidfdMaker(entry proto.Message) (maker, error) {
 		return nil, errors.New("its process has ended")
 	}
 	return calling(unix.SYS_PIDFD_OPEN, pid, flags&^unix.O_ACCMODE), nil
-}
-
-// openFIFO does not wait for the other end.
-func (o *opener) openFIFO(id uint32) (int, error) {
-	both, err := o.open(id, unix.O_RDWR)
-	if err != nil {
-		return -1, err
-	}
-	defer unix.Close(both)
-	return o.open(id, int(o.u.last.files[id].Reg.GetFlags()))
 }
 
 // pairOf returns the agent's descriptors of the two that a call makes. Their address is its argument at a place.

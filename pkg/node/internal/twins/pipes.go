@@ -7,8 +7,10 @@ import (
 	"io"
 
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/fifo"
 	pipe_data "github.com/checkpoint-restore/go-criu/v7/crit/images/pipe-data"
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
@@ -46,6 +48,49 @@ func (u *Update) pipeMaker(id uint32) (maker, error) {
 		}
 		return [2]int{ends[own.access], ends[1-own.access]}, err
 	}), nil
+}
+
+// noHangUp tells whether a reader is told of none although there may be no writer. That ends once one has come and gone.
+func noHangUp(f *fifo.FifoEntry) bool {
+	set, _ := criuimg.TakeNumber(proto.CloneOf(f), fieldNoHangUp)
+	return set != 0
+}
+
+// onlyReadersWait tells whether a FIFO has such a reader, and no writer.
+func (u *Update) onlyReadersWait(pipe uint32) (waits bool) {
+	for _, f := range u.last.files {
+		if end := f.Fifo; end != nil && end.GetPipeId() == pipe {
+			if u.last.files[end.GetRegfId()].GetReg().GetFlags()&unix.O_ACCMODE != unix.O_RDONLY {
+				return false
+			}
+			waits = waits || noHangUp(end)
+		}
+	}
+	return waits
+}
+
+// fifoMaker does not wait for the other end.
+func (u *Update) fifoMaker(f *fifo.FifoEntry) (maker, error) {
+	file, rest := u.last.files[f.GetRegfId()], proto.CloneOf(f)
+	flags, owner := int(file.GetReg().GetFlags()), ownerOf(file)
+	if criuimg.TakeNumber(rest, fieldNoHangUp); len(rest.ProtoReflect().GetUnknown()) > 0 || flags&unix.O_ASYNC != 0 || owner.GetPid()|owner.GetSignum() != 0 {
+		return nil, errors.New("it sends signals, or is of an unknown kind")
+	}
+	if u.onlyReadersWait(f.GetPipeId()) && !noHangUp(f) {
+		return nil, errors.New("only some of its readers have seen a writer")
+	}
+	return func(o *opener) (int, error) {
+		if !noHangUp(f) {
+			both, err := o.open(f.GetRegfId(), unix.O_RDWR)
+			if err != nil {
+				return -1, err
+			}
+			defer unix.Close(both)
+			return o.open(f.GetRegfId(), flags)
+		}
+		fd, err := o.open(f.GetRegfId(), flags|unix.O_NONBLOCK)
+		return fd, errors.Join(err, unix.SetNonblock(fd, flags&unix.O_NONBLOCK != 0))
+	}, u.checkPath(f.GetRegfId())
 }
 
 // endMaker is for one of two files that one call makes. other is 0 if that is closed.
@@ -88,6 +133,9 @@ func (u *Update) planPipes(image string, kind fdinfo.FdTypes) error {
 		if delete(pipes[1], pipe); len(now.Entry.ProtoReflect().GetUnknown()) > 0 {
 			return errors.New("a pipe is of an unknown kind")
 		}
+		if len(was.Data) > 0 && len(now.Data) == 0 && kind == fdinfo.FdTypes_FIFO && u.onlyReadersWait(pipe) {
+			return errors.New("a FIFO was emptied, and its readers have seen no writer")
+		}
 		if err := u.change(id, func(fd int) error { return refill(fd, int(now.Entry.GetSize()), now.Data) }); err != nil {
 			return fmt.Errorf("a pipe: %w", err)
 		}
@@ -98,8 +146,9 @@ func (u *Update) planPipes(image string, kind fdinfo.FdTypes) error {
 // refill takes either end.
 func refill(end, size int, content []byte) error {
 	had, err := unix.IoctlGetInt(end, unix.TIOCINQ)
-	if room, _ := unix.FcntlInt(uintptr(end), unix.F_GETPIPE_SZ, 0); err != nil || had+len(content) == 0 && room == size {
-		return err
+	if err != nil || had+len(content) == 0 { // a further writer would show
+		_, failed := unix.FcntlInt(uintptr(end), unix.F_SETPIPE_SZ, size)
+		return errors.Join(err, failed)
 	}
 	fd, err := unix.Open(carry.OwnPath(end), unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
