@@ -190,6 +190,17 @@ FIXTURE(fits_settings)
 	CHECK(!getrlimit(RLIMIT_NOFILE, &files) && files.rlim_max == 200 && !strcmp(getcwd(path, sizeof path), "/gate") && !prctl(PR_GET_DUMPABLE));
 }
 
+FIXTURE(fits_root_for_a_moment)
+{
+	char path[64];
+
+	SYS(mkdir("home", 0700) | chown("home", 61, 61) | seteuid(60));
+	early();
+	SYS(seteuid(0) ?: chdir("home") ?: seteuid(61));
+	last();
+	CHECK(geteuid() == 61 && strstr(getcwd(path, sizeof path), "/home") && open("/cases/f", O_CREAT, 0) == -1 && !seteuid(0));
+}
+
 /* As a server's child for one client does. */
 FIXTURE(fits_sandbox)
 {

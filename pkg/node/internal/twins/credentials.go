@@ -104,6 +104,21 @@ func (u *Update) becomeOriginal(c *change, t *inject.Task, id int, filters []*se
 	return errors.Join(t.Do(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(core.GetPdeathSig())), setDumpable(t, c.now))
 }
 
+// useCapabilities makes all that a twin is permitted effective, for now. Its original may have been root for a moment.
+func (u *Update) useCapabilities(c *change, t *inject.Task) error {
+	has, err := u.readCredentials(t.Host)
+	if err != nil || has.effective == has.permitted {
+		return err
+	}
+	c.twin.disturbed = true
+	return setCapabilities(t, has.permitted, has.permitted, has.inheritable)
+}
+
+func setCapabilities(t *inject.Task, effective, permitted, inheritable uint64) error {
+	sets := [6]uint32{uint32(effective), uint32(permitted), uint32(inheritable), uint32(effective >> 32), uint32(permitted >> 32), uint32(inheritable >> 32)}
+	return t.Do(unix.SYS_CAPSET, inject.Bytes(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}), inject.Bytes(&sets))
+}
+
 // setDumpable does as a restore: no call gives the mode in which only root may dump.
 func setDumpable(t *inject.Task, p *process) error {
 	if has, err := t.Call(unix.SYS_PRCTL, unix.PR_GET_DUMPABLE); err != nil || has == int(p.mm.GetDumpable()) {
@@ -122,8 +137,9 @@ func (u *Update) setCredentials(t *inject.Task, host int, entry *creds.CredsEntr
 		}
 	}
 	capset := func(effective, permitted uint64) {
-		sets := [6]uint32{uint32(effective), uint32(permitted), uint32(want.inheritable), uint32(effective >> 32), uint32(permitted >> 32), uint32(want.inheritable >> 32)}
-		do(true, unix.SYS_CAPSET, inject.Bytes(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}), inject.Bytes(&sets))
+		if err == nil {
+			err = setCapabilities(t, effective, permitted, want.inheritable)
+		}
 	}
 	secure, failed := t.Call(unix.SYS_PRCTL, unix.PR_GET_SECUREBITS)
 	if err = errors.Join(err, failed); err != nil || has == want && secure == int(entry.GetSecbits()) && len(filters) == 0 {

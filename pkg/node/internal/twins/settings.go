@@ -232,6 +232,7 @@ func (u *Update) compareDirectories(c *change) error {
 		return u.planMapped(id, unix.O_PATH)
 	}
 	var err error
+	planned := len(c.settings)
 	otherRoot := u.sameFile(u.early, a.GetRootId(), b.GetRootId()) != nil
 	if otherRoot {
 		err = enter(b.GetRootId())
@@ -239,6 +240,9 @@ func (u *Update) compareDirectories(c *change) error {
 	}
 	if otherRoot || u.sameFile(u.early, a.GetCwdId(), b.GetCwdId()) != nil {
 		err = errors.Join(err, enter(b.GetCwdId()))
+	}
+	if err == nil && len(c.settings) > planned {
+		c.raises = append(c.raises, func(t *inject.Task) error { return u.useCapabilities(c, t) })
 	}
 	if a.GetUmask() != b.GetUmask() {
 		u.call(c, &c.settings, c.pid(), unix.SYS_UMASK, int(b.GetUmask()))
