@@ -265,3 +265,11 @@ func TestKilledCRIUHarmsNoProcess(t *testing.T) {
 		t.Errorf("a kill at %d steps ends the call", exposed)
 	}
 }
+
+// An error would end the dump ahead for all later processes.
+func TestThreadWithoutAnImage(t *testing.T) {
+	s := &Sleepers{dir: t.TempDir(), all: map[int]*sleeper{}}
+	if err := s.add(&sleeper{threads: []thread{{tid: os.Getpid()}}}); err != nil || len(s.all) > 0 {
+		t.Errorf("%d sleepers, %v", len(s.all), err)
+	}
+}
