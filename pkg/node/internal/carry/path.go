@@ -106,3 +106,8 @@ func PeerGroup(m *mountinfo.Info, field string) string {
 	}
 	return ""
 }
+
+// Within tells whether a clean path is a directory's, or one below it.
+func Within(name, dir string) bool {
+	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
+}

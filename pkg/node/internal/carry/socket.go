@@ -1,8 +1,10 @@
 package carry
 
 import (
+	"encoding/binary"
 	"errors"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -126,4 +128,23 @@ func Poll(fd, milliseconds int) int16 {
 			return fds[0].Revents
 		}
 	}
+}
+
+// OpenSocketFile opens the file that a unix socket is bound to, with O_PATH.
+func OpenSocketFile(fd int) (int, error) {
+	return unix.IoctlRetInt(fd, unix.SIOCPROTOPRIVATE) // SIOCUNIXFILE
+}
+
+// UnixAddress is a sockaddr_un. [unix.SockaddrUnix] takes neither all paths nor all abstract names.
+func UnixAddress(name string) []byte {
+	return append(binary.NativeEndian.AppendUint16(nil, unix.AF_UNIX), name...)
+}
+
+// WithUnixAddress calls bind or connect.
+func WithUnixAddress(call uintptr, fd int, name string) error {
+	address := UnixAddress(name)
+	if _, _, errno := unix.Syscall(call, uintptr(fd), uintptr(unsafe.Pointer(&address[0])), uintptr(len(address))); errno != 0 {
+		return errno
+	}
+	return nil
 }

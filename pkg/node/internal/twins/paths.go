@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fsnotify"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 )
@@ -23,21 +23,17 @@ type mountTables struct {
 	bound     map[int32]bool          // the mounts that show a part of a bind mount
 }
 
-func inside(name, dir string) bool {
-	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
-}
-
 // readMounts takes the mount points of the bind mounts, and the namespace in which they are.
 func readMounts(dir string, binds []string, namespace uint32) (m mountTables, err error) {
 	m.namespace, m.bound = map[int32]uint32{}, map[int32]bool{}
 	m.tables, err = mounts.ReadNamespaces(dir)
 	bound := slices.DeleteFunc(slices.Clone(m.tables[namespace]), func(b mounts.Mount) bool {
-		return !slices.ContainsFunc(binds, func(point string) bool { return inside(b.Point, point) })
+		return !slices.ContainsFunc(binds, func(point string) bool { return carry.Within(b.Point, point) })
 	})
 	for number, table := range m.tables {
 		for _, e := range table {
 			m.namespace[int32(e.ID)] = number
-			if slices.ContainsFunc(bound, func(b mounts.Mount) bool { return b.Device == e.Device && inside(e.Root, b.Root) }) {
+			if slices.ContainsFunc(bound, func(b mounts.Mount) bool { return b.Device == e.Device && carry.Within(e.Root, b.Root) }) {
 				m.bound[int32(e.ID)] = true
 			}
 		}
@@ -54,7 +50,7 @@ func (s *Set) rootFor(mount int32, name string) (int, error) {
 	}
 	onTheWay := map[uint32]uint32{}
 	for _, m := range s.mounts.tables[namespace] {
-		if inside(name, m.Point) {
+		if carry.Within(name, m.Point) {
 			onTheWay[m.ID] = m.Parent
 		}
 	}
@@ -238,18 +234,10 @@ func (u *Update) compareWatches(was, now *fsnotify.InotifyFileEntry, all bool) (
 }
 
 func addWatch(instance, root int, name string, w *fsnotify.InotifyWdEntry) error {
-	const setNextWD = 0x40044900 // INOTIFY_IOC_SETNEXTWD
 	file, err := carry.OpenInRoot(root, name, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(file)
-	if err := unix.IoctlSetInt(instance, setNextWD, int(w.GetWd())); err != nil {
-		return err
-	}
-	wd, err := unix.InotifyAddWatch(instance, carry.OwnPath(file), w.GetMask())
-	if err == nil && wd != int(w.GetWd()) {
-		err = fmt.Errorf("the watch of %q is number %d instead of %d", name, wd, w.GetWd())
-	}
-	return err
+	return files.AddWatch(instance, file, int(w.GetWd()), w.GetMask())
 }

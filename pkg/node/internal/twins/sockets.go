@@ -49,10 +49,6 @@ func socketName(e *sk_unix.UnixSkEntry) string {
 	return string(e.GetName())
 }
 
-func address(name string) []byte {
-	return append(binary.NativeEndian.AppendUint16(nil, unix.AF_UNIX), name...)
-}
-
 // compareOptions clears both. The first is nil for a new socket.
 func compareOptions(was, now **sk_opts.SkOptsEntry) (changes []fileChange, err error) {
 	a, b := cmp.Or(*was, &sk_opts.SkOptsEntry{}), cmp.Or(*now, &sk_opts.SkOptsEntry{})
@@ -175,7 +171,7 @@ func (u *Update) boundMaker(e *sk_unix.UnixSkEntry) (maker, error) {
 		if st, missing := task.Lstat(name); name[0] != 0 && missing == nil && st.Mode&unix.S_IFMT == unix.S_IFSOCK { // the copy has made it
 			err = task.Do(unix.SYS_UNLINK, []byte(name+"\x00"))
 		}
-		err = errors.Join(err, task.Lend(fd, func(fd int) error { return task.Do(unix.SYS_BIND, fd, address(name), len(address(name))) }))
+		err = errors.Join(err, task.Lend(fd, func(fd int) error { return task.Do(unix.SYS_BIND, fd, carry.UnixAddress(name), len(carry.UnixAddress(name))) }))
 		if err == nil && name[0] != 0 {
 			err = u.setPermissions(fd, e.FilePerms)
 		}
@@ -187,7 +183,7 @@ func (u *Update) boundMaker(e *sk_unix.UnixSkEntry) (maker, error) {
 }
 
 func (u *Update) setPermissions(socket int, p *sk_unix.FilePermsEntry) error {
-	file, err := fileOfSocket(socket)
+	file, err := carry.OpenSocketFile(socket)
 	if err != nil {
 		return err
 	}
@@ -229,18 +225,14 @@ func (u *Update) unbind() error {
 func connect(client, server int, e *sk_unix.UnixSkEntry) error {
 	name := socketName(e)
 	if name != "" && name[0] != 0 {
-		file, err := fileOfSocket(server)
+		file, err := carry.OpenSocketFile(server)
 		if err != nil {
 			return err
 		}
 		defer unix.Close(file)
 		name = carry.OwnPath(file)
 	}
-	to := address(name)
-	if _, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(client), uintptr(unsafe.Pointer(&to[0])), uintptr(len(to))); errno != 0 {
-		return os.NewSyscallError("connect", errno)
-	}
-	return nil
+	return os.NewSyscallError("connect", carry.WithUnixAddress(unix.SYS_CONNECT, client, name))
 }
 
 // planClients connects the new datagram sockets. It also makes sure that an old socket has lost its peer only because that was closed.

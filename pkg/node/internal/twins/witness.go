@@ -142,7 +142,7 @@ func (s *Set) socketFile(id uint32) (look func() (string, error), err error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	file, err := fileOfSocket(fd)
+	file, err := carry.OpenSocketFile(fd)
 	if err == unix.ENOENT { // it only has its peer's name
 		return func() (string, error) { return "", nil }, nil
 	}
@@ -150,11 +150,6 @@ func (s *Set) socketFile(id uint32) (look func() (string, error), err error) {
 		s.held.sockets[id] = file
 	}
 	return nameOf(carry.OwnPath(file), false), err
-}
-
-func fileOfSocket(fd int) (int, error) {
-	const openFile = unix.SIOCPROTOPRIVATE // SIOCUNIXFILE
-	return unix.IoctlRetInt(fd, openFile)
 }
 
 // askWitnesses returns the files that twins no longer have as they were, and why.

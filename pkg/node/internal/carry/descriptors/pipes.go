@@ -176,7 +176,7 @@ func ofHost(g *carry.Guest, p pipe) bool {
 	own, _ := g.Mounts(p.holder)
 	at := slices.IndexFunc(own, func(m *mountinfo.Info) bool { return uint64(m.ID) == p.mount })
 	return at >= 0 && slices.ContainsFunc(first, func(m *mountinfo.Info) bool {
-		return m.Major == own[at].Major && m.Minor == own[at].Minor && strings.HasPrefix(own[at].Root+"/", strings.TrimSuffix(m.Root, "/")+"/") &&
+		return m.Major == own[at].Major && m.Minor == own[at].Minor && carry.Within(own[at].Root, m.Root) &&
 			slices.ContainsFunc(g.Container.Spec.Binds, func(b cluster.Bind) bool { return b.MountPoint == m.Mountpoint })
 	})
 }

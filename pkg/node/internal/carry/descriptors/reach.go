@@ -65,7 +65,7 @@ func newView(g *carry.Guest) (*view, error) {
 func (m *mount) cover(name string) *mount {
 	for below := (*mount)(nil); m != nil; below, m = m, m.parent {
 		for _, c := range m.children {
-			if c != below && (name == c.Mountpoint || strings.HasPrefix(name, strings.TrimSuffix(c.Mountpoint, "/")+"/")) {
+			if c != below && carry.Within(name, c.Mountpoint) {
 				return c
 			}
 		}
@@ -158,11 +158,10 @@ func (v *view) otherFiles(p *carry.Process) (found []cluster.Blocker) {
 
 // socketFile judges the file that a unix socket is bound to.
 func (v *view) socketFile(s *carry.Socket, fd int) objection {
-	const siocUnixFile = unix.SIOCPROTOPRIVATE
 	if _, err := unix.Getpeername(fd); err == nil && s.Type != unix.SOCK_DGRAM { // it has the name of its listener
 		return objection{}
 	}
-	file, err := unix.IoctlRetInt(fd, siocUnixFile)
+	file, err := carry.OpenSocketFile(fd)
 	if err != nil { // it has none
 		return objection{}
 	}

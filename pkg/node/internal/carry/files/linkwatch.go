@@ -125,15 +125,20 @@ func (w LinkWatch) add(init *carry.Process, instance int) error {
 		return err
 	}
 	defer unix.Close(link)
-	if err := unix.IoctlSetInt(instance, inotifySetNextWD, int(w.WD)); err != nil {
+	if err := AddWatch(instance, link, int(w.WD), w.Mask&(unix.IN_ALL_EVENTS|unix.IN_ONESHOT)); err != nil {
 		return err
-	}
-	wd, err := unix.InotifyAddWatch(instance, carry.OwnPath(link), w.Mask&(unix.IN_ALL_EVENTS|unix.IN_ONESHOT))
-	if err != nil {
-		return err
-	}
-	if wd != int(w.WD) {
-		return fmt.Errorf("got watch descriptor %d instead of %d", wd, w.WD)
 	}
 	return unix.IoctlSetInt(instance, inotifySetNextWD, int(w.Next))
+}
+
+// AddWatch has an inotify instance watch an open file, under a given watch descriptor.
+func AddWatch(instance, file, wd int, mask uint32) error {
+	if err := unix.IoctlSetInt(instance, inotifySetNextWD, wd); err != nil {
+		return err
+	}
+	got, err := unix.InotifyAddWatch(instance, carry.OwnPath(file), mask)
+	if err == nil && got != wd {
+		err = fmt.Errorf("got watch descriptor %d instead of %d", got, wd)
+	}
+	return err
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -104,21 +103,12 @@ func (u *DeadPeers) Restore(g *carry.Guest, stage carry.Stage) error {
 
 // join binds a server and connects a client to it. If the name is empty or taken, the kernel picks one.
 func join(client, server int, name string) error {
-	if withAddress(unix.SYS_BIND, server, name) != nil {
-		if err := withAddress(unix.SYS_BIND, server, ""); err != nil {
+	if carry.WithUnixAddress(unix.SYS_BIND, server, name) != nil {
+		if err := carry.WithUnixAddress(unix.SYS_BIND, server, ""); err != nil {
 			return err
 		}
 	}
-	return withAddress(unix.SYS_CONNECT, client, unixName(server))
-}
-
-// withAddress calls bind or connect. [unix.SockaddrUnix] takes neither all paths nor all abstract names.
-func withAddress(call uintptr, fd int, name string) error {
-	address := append(native.AppendUint16(nil, unix.AF_UNIX), name...)
-	if _, _, errno := unix.Syscall(call, uintptr(fd), uintptr(unsafe.Pointer(&address[0])), uintptr(len(address))); errno != 0 {
-		return errno
-	}
-	return nil
+	return carry.WithUnixAddress(unix.SYS_CONNECT, client, unixName(server))
 }
 
 // inEmptyRoot runs f on a thread whose root directory is a new tmpfs, where any path is free.

@@ -46,8 +46,7 @@ func unixAddress(call uintptr, fd int) string {
 
 // socketFile returns the present path and the status of the file that a socket is bound to.
 func socketFile(fd int) (name string, st unix.Stat_t, err error) {
-	const siocUnixFile = unix.SIOCPROTOPRIVATE
-	file, err := unix.IoctlRetInt(fd, siocUnixFile)
+	file, err := carry.OpenSocketFile(fd)
 	if err != nil {
 		return "", st, err
 	}

@@ -50,7 +50,7 @@ func (m mount) reachable() bool {
 // member finds a mount from which m can copy a peer group. The kernel requires that it shows all that m does.
 func (m mount) member(group string, among []mount) *place {
 	for _, o := range among {
-		if group != "" && carry.PeerGroup(o.Info, "shared") == group && strings.HasPrefix(m.Root+"/", strings.TrimSuffix(o.Root, "/")+"/") && o.reachable() {
+		if group != "" && carry.PeerGroup(o.Info, "shared") == group && carry.Within(m.Root, o.Root) && o.reachable() {
 			return new(o.place())
 		}
 	}
