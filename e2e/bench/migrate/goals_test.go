@@ -91,7 +91,7 @@ func TestPlansHaveTheGoals(t *testing.T) {
 }
 
 func TestQuickGoals(t *testing.T) {
-	gaps := []time.Duration{151, 50, 30, 41, 75, 176, 55, 60, 126, 1, 1, 60, 90, 0, 500}
+	gaps := []time.Duration{151, 50, 30, 41, 75, 176, 55, 60, 126, 1, 1, 60, 90, 0, 500, 50, 61}
 	var results []Result
 	for i, p := range quickParts(10) {
 		r := Result{MiB: p.mib, Setting: p.Setting, Ours: Summary{GapMedian: gaps[i] * ms, GapWorst: 2 * gaps[i] * ms}}
@@ -105,7 +105,7 @@ func TestQuickGoals(t *testing.T) {
 		got = append(got, fmt.Sprint(strings.Fields(g.got)[0], " ", g.within))
 	}
 	if want := []string{"0.600 true", "0.820 false", "1.500 true", "3.520 false", "1.100 false", "1.200 true", "2.520 false",
-		"0.100 true", "0.302 false", "1.500 true", "- false", "2.000 true"}; !slices.Equal(got, want) {
+		"0.100 true", "0.302 false", "1.500 true", "- false", "2.000 true", "1.220 false"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	var table strings.Builder

@@ -41,7 +41,7 @@ func main() {
 	flag.StringVar(&o.Rate, "rate", "", "cap the links of the two hosts, such as 1gbit (default: no cap)")
 	flag.Float64Var(&o.Dirty, "dirty", 0, "write to so many `PERCENT` of the data's pages per second")
 	flag.IntVar(&o.Processes, "processes", 0, "have so many more processes in the container")
-	flag.BoolVar(&o.Standby, "standby", false, "order our moves with --standby")
+	flag.BoolVar(&o.Standby, "standby", false, "order our moves with twins (default: without)")
 	flag.DurationVar(&o.Wake, "wake", 0, "have each of the -processes wake at this `INTERVAL` (default: never)")
 	flag.IntVar(&o.Clients, "load", 0, "have redis-benchmark read data all the time with so many `CLIENTS`, and tell when it gets as much as before")
 	flag.DurationVar(&o.Limit, "max-downtime", 0, "order our moves, but for the first one, with this limit, and tell how many kept it, and how many were refused")

@@ -59,10 +59,7 @@ func roomMiB(mib int) int { return 512 + mib + mib/2 }
 
 func (o *ours) move(ctx context.Context, to string, limit time.Duration) (Move, error) {
 	var r cluster.Migration
-	args := []string{"migrate", oursContainer, "--to", to}
-	if o.standby {
-		args = append(args, "--standby")
-	}
+	args := []string{"migrate", oursContainer, "--to", to, fmt.Sprint("--standby=", o.standby)}
 	if limit > 0 && o.moved { // the first move tells the cluster how fast it is
 		args = append(args, "--max-downtime", limit.String())
 	}

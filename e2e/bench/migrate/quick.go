@@ -11,6 +11,7 @@ var (
 	thousand      = Setting{Processes: 1000}
 	waking        = Setting{Processes: 60, Wake: time.Second / 5}
 	forking       = Setting{Workload: forkingWorkload}
+	misfit        = Setting{Workload: misfitWorkload}
 	stockGuest    = Setting{Workload: systemdWorkload}
 	database      = Setting{Workload: postgresWorkload}
 	inTmpfs       = Setting{Workload: tmpfsWorkload}
@@ -48,7 +49,7 @@ func quickParts(most int) []part {
 		parts = append(parts, oursOnly(withTwins(s), 0, n))
 	}
 	return append(parts, oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
-		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n))
+		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n), oursOnly(misfit, 0, n), oursOnly(withTwins(misfit), 0, n))
 }
 
 // quickGoals are ratios to a baseline of the same run, or to the downtime goal. Pure.
@@ -86,5 +87,6 @@ func quickGoals(results []Result) []goal {
 	add("1 GiB in a tmpfs, by 1 GiB of private memory", gap(0, inTmpfs), gap(goalMiB, idle), 1.5)
 	add("1 GiB of System V, by 1 GiB of private memory", gap(0, inSystemV), gap(goalMiB, idle), 1.5)
 	add("writing twice what the link carries: worst gap, by the goal", find(results, heavyMiB, heavyWriter).Ours.GapWorst, downtimeGoal, 2)
+	add("twins that never fit, by the same guest without", gap(0, withTwins(misfit)), gap(0, misfit), 1.2)
 	return out
 }

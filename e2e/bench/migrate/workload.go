@@ -20,10 +20,11 @@ const (
 	systemdWorkload   = "systemd"    // stock Debian 12
 	postgresWorkload  = "postgresql" // in a systemd guest, under pgbench
 	forkingWorkload   = "forking"    // a shell that runs a new program each second
+	misfitWorkload    = "misfit"     // a process that keeps replacing a POSIX timer, which twins do not follow
 	bareWorkload      = "bare"       // nothing, and its root is nearly empty, so that a move takes little time besides the gap
 )
 
-var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, anonymousWorkload, systemdWorkload, postgresWorkload, forkingWorkload, bareWorkload}
+var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, anonymousWorkload, systemdWorkload, postgresWorkload, forkingWorkload, misfitWorkload, bareWorkload}
 
 // moreProcesses is a script that starts those of the setting, none of which hangs on the command that did it.
 func (s Setting) moreProcesses() string {
@@ -43,7 +44,9 @@ func (s Setting) script() string {
 	mib := cmp.Or(s.SharedMiB, goalMiB)
 	script := map[string]string{
 		forkingWorkload: "setsid sh -c 'while :; do sleep 1; done' </dev/null >/dev/null 2>&1 &",
-		tmpfsWorkload:   fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", mib),
+		misfitWorkload: fmt.Sprintf(`setsid perl -e '$id = "1234"; while (!syscall(%d, 1, 0, $id)) { select undef, undef, undef, .005; syscall(%d, unpack "i", $id) }' </dev/null >/dev/null 2>&1 &`,
+			unix.SYS_TIMER_CREATE, unix.SYS_TIMER_DELETE),
+		tmpfsWorkload: fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", mib),
 		mappedWorkload: fmt.Sprintf(`mount -t tmpfs tmpfs /mnt; head -c %[1]dM /dev/urandom >/mnt/data
 		setsid -w perl -e 'open F, "+<", "/mnt/data" or die; $at = syscall(%[2]d, 0, %[1]d << 20, %[3]d, %[4]d, fileno F, 0); $at != -1 or die; fork and exit;
 		syscall(%[5]d, $at + 4096 * int rand(%[1]d << 8), 8, 0) while sleep 1' </dev/null >/dev/null 2>&1`,
