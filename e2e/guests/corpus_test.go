@@ -20,6 +20,7 @@ var (
 	release  = flag.String("release", "debian-12", "to take them from")
 	prebuilt = flag.String("template", "", "a tar that has the services, in place of template build")
 	churn    = flag.Int("churn", 2, "per cent of the 500 moves under constant forking and the 100 moves under wrk")
+	moves    = flag.Int("moves", 4, "how often the services are migrated")
 )
 
 func packagesOf(all []service) string {
@@ -151,10 +152,11 @@ func TestCorpus(t *testing.T) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	for range 4 {
+	for range *moves {
 		t.Log("downtime", server.migrate(t))
 		client.progress(t)
 	}
+	fmt.Printf("%d of %d moves have used twins\n", server.twinned, *moves)
 	const row = "%-11s %-7s %s\n"
 	table := fmt.Sprintf(row, "SERVICE", "RESULT", "CLIENT RUNS")
 	for _, s := range all {

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 type guest struct {
 	name, ip          string
 	node, destination string
+	twinned           int // of its moves
 }
 
 var guests int
@@ -43,7 +44,7 @@ func create(t *testing.T, template, node string, args ...string) *guest {
 func createWith(t *testing.T, template, node, address string, args ...string) *guest {
 	t.Helper()
 	guests++
-	g := &guest{fmt.Sprint("guest", guests), strings.TrimSuffix(address, "/16"), node, "n2"}
+	g := &guest{fmt.Sprint("guest", guests), strings.TrimSuffix(address, "/16"), node, "n2", 0}
 	if slices.Contains(args, "--layout=image") { // its loop device follows from its CTID, and other labs share the kernel
 		g.name = fmt.Sprint(10000 + os.Getpid()%4000*100 + guests)
 	}
@@ -114,6 +115,9 @@ func (g *guest) migrate(t *testing.T, args ...string) time.Duration {
 	}
 	if m.Stats.EarlyPause > 0 {
 		t.Logf("twins: %d %s; longest earlier pause %v", m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause)
+	}
+	if m.Stats.Twins > 0 {
+		g.twinned++
 	}
 	g.node, g.destination = g.destination, g.node
 	return m.Stats.Frozen
