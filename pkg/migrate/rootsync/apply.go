@@ -363,18 +363,29 @@ func (a *applier) dirMeta(fd int, path *fstree.Path, e *vzpb.TreeEntry) error {
 // special makes an entry that is neither a directory nor a regular file.
 func (a *applier) special(parent int, path *fstree.Path, e *vzpb.TreeEntry, create func() error) error {
 	name := path.Name()
-	if err := a.make(parent, name, a.numbered(path, e, creation{parent, name, create, nil})); err != nil {
-		return err
+	stays := a.stays(parent, name, e)
+	if !stays {
+		if err := a.make(parent, name, a.numbered(path, e, creation{parent, name, create, nil})); err != nil {
+			return err
+		}
 	}
 	f, err := fstree.OpenFile(parent, name, e.Mode)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if err := a.setMeta(f, !a.inherits[path.Parent()], e); err != nil {
+	if err := a.setMeta(f, !stays && !a.inherits[path.Parent()], e); err != nil {
 		return err
 	}
 	return f.SetMtime(mtimeOf(e))
+}
+
+// stays tells whether the FIFO or socket that has a name can become e. A twin may have it open. An undo log expects a new one.
+func (a *applier) stays(parent int, name string, e *vzpb.TreeEntry) bool {
+	var st unix.Stat_t
+	kind := e.Mode & unix.S_IFMT
+	return (kind == unix.S_IFIFO || kind == unix.S_IFSOCK) && a.r.undo == nil && statAt(parent, name)(&st) == nil &&
+		st.Mode&unix.S_IFMT == kind && st.Nlink == 1 && (e.Inode == 0 || e.Inode == st.Ino)
 }
 
 // link makes path another name of what the entry's link leads to; if that is a symbolic link, of the link itself.
