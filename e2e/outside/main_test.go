@@ -21,8 +21,9 @@ import (
 const template = "debian-13-outside"
 
 var (
-	c     *harness.Cluster
-	least = flag.Int("moves", 1, "repeat the parts of a suite until its guest has moved so often")
+	c       *harness.Cluster
+	least   = flag.Int("moves", 1, "repeat the parts of a suite until its guest has moved so often")
+	standby = flag.Bool("standby", false, "move with twins. All files are then the guest's own: programs in a bind mount rule twins out")
 )
 
 func TestMain(m *testing.M) {
@@ -32,6 +33,10 @@ func TestMain(m *testing.M) {
 // split imports the template without its libraries and data, and returns the arguments of create that mount those. Each move reads all of a guest's
 // own files, and would spend most of its time on them.
 func split(t *testing.T) (args []string) {
+	if *standby {
+		c.Run(t, t.Context(), "template", "import", strings.ToLower(t.Name()), filepath.Join(harness.TemplateDir(), template+".tar"))
+		return []string{"--ostemplate", strings.ToLower(t.Name())}
+	}
 	shared, own := t.TempDir(), filepath.Join(t.TempDir(), "own.tar")
 	const script = `tar -xf "$0" --numeric-owner -C "$1"; tar -cf "$2" --numeric-owner -C "$1" --exclude './usr/lib/*' --exclude './usr/share/*' .`
 	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, filepath.Join(harness.TemplateDir(), template+".tar"), shared, own).CombinedOutput(); err != nil {
@@ -97,6 +102,7 @@ type mover struct {
 	guest
 	at, to   string
 	moves    int            // while a part ran
+	twinned  int            // of those
 	refusals map[string]int // by reason
 }
 
@@ -107,8 +113,8 @@ var (
 	numbers    = regexp.MustCompile(`\d+`)
 )
 
-func (m *mover) move(t *testing.T) (moved bool) {
-	r, err := c.CLI(t.Context(), "migrate", string(m.guest), "--to", m.to)
+func (m *mover) move(t *testing.T) (moved, twinned bool) {
+	r, err := c.CLI(t.Context(), "migrate", string(m.guest), "--to", m.to, fmt.Sprint("--standby=", *standby))
 	harness.Check(t, err)
 	var history []cluster.Migration
 	harness.Check(t, c.JSON(t.Context(), &history, "history", string(m.guest)))
@@ -130,7 +136,7 @@ func (m *mover) move(t *testing.T) (moved bool) {
 	default:
 		t.Fatalf("%+v", r)
 	}
-	return r.Code == 0
+	return r.Code == 0, last.Stats.Twins > 0
 }
 
 func (s suite) run(t *testing.T) {
@@ -151,7 +157,10 @@ func (s suite) run(t *testing.T) {
 		fmt.Printf("%s: refused %d times: %s\n", t.Name(), m.refusals[why], why)
 		refused += m.refusals[why]
 	}
-	fmt.Printf("%s: %d results compared, %d moves, %d refused\n", t.Name(), compared, m.moves, refused)
+	fmt.Printf("%s: %d results compared, %d moves, %d with twins, %d refused\n", t.Name(), compared, m.moves, m.twinned, refused)
+	if *standby && m.twinned == 0 {
+		t.Error("no move has used twins")
+	}
 	if m.moves < *least {
 		t.Errorf("%d moves, want %d", m.moves, *least)
 	}
@@ -164,12 +173,15 @@ func (s suite) compare(t *testing.T, m *mover, still guest, part string) (compar
 	m.start(t, s.script, part)
 	before, attempts := m.moves, max(2, *least/len(s.parts))
 	for n := 1; ; n++ {
-		moved := m.move(t)
+		moved, twinned := m.move(t)
 		if m.ended(t) { // it may have been idle at the freeze
 			break
 		}
 		if moved {
 			m.moves++
+		}
+		if moved && twinned {
+			m.twinned++
 		}
 		if n == attempts {
 			if m.stop(t); m.sh(t, "for i in $(seq 10); do test -e /ended && exit; sleep 0.1; done; echo runs") == "" { // it needs no further move

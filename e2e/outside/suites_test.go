@@ -52,7 +52,7 @@ func TestStressNG(t *testing.T) {
 		cpus: "0.25",
 		// One run lasts through all moves. What a stressor sets up between a move's last check and its freeze cannot be refused before that.
 		script: `stress-ng --verify --timeout 0 --vm-bytes 64M --mmap-bytes 32M --mremap-bytes 32M --malloc-max 1024 --memfd-bytes 32M --hdd-bytes 32M \
-			--fallocate-bytes 32M --copy-file-bytes 128M --$1 1 &
+			--fallocate-bytes 32M --copy-file-bytes 128M --zombie-max 1000 --$1 1 &
 			sleep 3; until test -e /stop; do sleep 0.2; done; kill -ALRM $!; wait $!`,
 		results: func(t *testing.T, g guest, dir string) map[string]string {
 			log := g.sh(t, "head -n 40 "+dir+"/log")
