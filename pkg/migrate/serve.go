@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/migrate/internal/haste"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
+	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -95,7 +96,7 @@ func (t *Target) Serve(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.
 	if ctx.Err() != nil || errors.Is(err, errStream) {
 		return status.Error(codes.Canceled, "the stream ended")
 	}
-	if rootcopy.Verdict(err) == codes.Aborted {
+	if rootcopy.Verdict(err) == codes.Aborted && (!t.twins.stand.Load() || !rootsync.NoRoom(err)) { // twins keep deleted files; the source gives them up
 		t.fail(err)
 	}
 	return rootcopy.Refuse(stream, err)

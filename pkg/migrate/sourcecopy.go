@@ -156,7 +156,8 @@ func (s *Source) count(sent rootcopy.Sent) {
 func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 	for {
 		err := s.arm(ctx, a)
-		if errors.Is(err, rootcopy.ErrBroken) && s.twins.stand > 0 && ctx.Err() == nil { // they may have been in a file's way
+		ended := errors.Is(err, rootcopy.ErrBroken) || errors.As(err, new(*rootcopy.RefusedError))
+		if ended && s.twins.stand > 0 && ctx.Err() == nil { // they may have been in a file's way
 			s.twins.stand, s.twins.why = 0, err.Error()
 			s.out.Disconnect()
 			continue

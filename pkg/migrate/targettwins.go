@@ -44,6 +44,7 @@ type targetTwins struct {
 	stand atomic.Bool
 	stale atomic.Bool // see dropImages
 	count int         // of processes
+	trees []string    // the copy's directories
 	made  int         // how often
 }
 
@@ -183,10 +184,17 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 	}
 	limit, cancel := context.WithTimeout(r.ctx, twinning.Limit)
 	defer cancel()
+	begun := fileClock()
 	made, failed := failpoint.Get(limit, stepTwins, func() (int, error) { return keeper.MakeTwins(limit, t.attempt, t.images(), store, taken) })
 	if failed != nil {
 		if err := keeper.DiscardTwins(t.attempt); err != nil { // nobody may read the store any more
 			return nil, err
+		}
+		for _, tree := range t.twins.trees { // a restore makes deleted files for a moment, and binds sockets anew
+			if err := untouched(r.ctx, tree, begun); err != nil {
+				t.set(func(s *Status) { s.Stats = &cluster.MigrationStats{NoTwins: failed.Error()} })
+				return nil, fmt.Errorf("twins could not be made (%w), and their restore has spoiled the copy: %w; migrate with --standby=false", failed, err)
+			}
 		}
 	}
 	if err := errors.Join(t.memory.unseal(), r.expectImages()); err != nil {

@@ -101,11 +101,13 @@ func (t *Target) reserve(ctx context.Context) (*rootcopy.Taker, error) {
 	}
 	taker := rootcopy.NewTaker(root, t.limits(""), find)
 	taker.Memory, taker.Attachments, taker.Keeper = t.memory.take, t.attempt.hasAttachments(), keeper
+	t.twins.trees = []string{root}
 	for _, v := range t.attempt.volumes() {
 		dir, err := e.StagedVolume(ctx, t.attempt, v.Name)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}
+		t.twins.trees = append(t.twins.trees, dir)
 		taker.Volumes = append(taker.Volumes, rootcopy.Place{Name: v.Name, Dir: dir, Limits: t.limits(v.Name)})
 	}
 	return taker, nil
