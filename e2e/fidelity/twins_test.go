@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -25,13 +26,12 @@ const (
 	twinsUpdate  failpoint.Step = "host.twins-update"
 )
 
-// newTwinned is a guest with fixtures of testdata/twin*.c. Its gate is in its root, which twins allow.
+// newTwinned is a guest with fixtures of testdata/twin*.c. Its fixtures start when its addresses have settled.
 func newTwinned(t *testing.T, fixtures []string, args ...string) gated {
-	g := gated{guest: newQuietGuest(t, args...), fixtures: fixtures}
-	ct, err := c.Container(t.Context(), g.name)
-	harness.Check(t, err)
-	g.gate = c.Lab.DiskPath(g.node, "private/"+ct.CTID+"/gate")
-	g.sh("mkdir -m 777 /gate; while ip -6 address | grep -q tentative; do usleep 100000; done")
+	gate := t.TempDir()
+	harness.Check(t, os.Chmod(gate, 0o777))
+	g := gated{newQuietGuest(t, append(args, "--bind="+gate+":/gate,shared")...), gate, fixtures}
+	g.sh("while ip -6 address | grep -q tentative; do usleep 100000; done")
 	g.sh("for c in " + strings.Join(fixtures, " ") + "; do mkdir -p /cases/$c; cd /cases/$c; : >../$c.out; setsid cases $c </dev/null >>../$c.out 2>&1 & done")
 	g.awaitAll("asleep")
 	return g
@@ -75,16 +75,19 @@ func (g gated) changeAfterTheEarlyDump() cluster.Migration {
 }
 
 func TestTwinsAreUpdated(t *testing.T) {
-	g := newTwinned(t, twinFixtures(t, "fits_"))
-	m := g.changeAfterTheEarlyDump()
-	if why := misfits(t, m); m.Stats.Twins <= len(g.fixtures) || len(why) > 0 || m.Stats.EarlyPause <= 0 {
-		t.Errorf("%d twins (%s) after a pause of %v; those before did not fit: %q", m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause, why)
+	for _, fixtures := range [][]string{twinFixtures(t, "fits_"), {"special_files"}} {
+		m := newTwinned(t, fixtures).changeAfterTheEarlyDump()
+		if why := misfits(t, m); m.Stats.Twins <= len(fixtures) || len(why) > 0 || m.Stats.EarlyPause <= 0 {
+			t.Errorf("%d twins (%s) after a pause of %v; those before did not fit: %q", m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause, why)
+		}
 	}
 }
 
 func TestTwinsAreMadeAnew(t *testing.T) {
 	for fixture, want := range map[string]string{
 		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_directory": "no regular file", "orphan": "in another session",
+		"renamed_program": "reg_file_entry.name has changed", "many_removals": "6000 changes", "small_files": "800 new pages",
+		"dead_peer": "unix_sk_entry.peer has changed",
 	} {
 		t.Run(fixture, func(t *testing.T) {
 			m := newTwinned(t, []string{"unfit_" + fixture}).changeAfterTheEarlyDump()
@@ -93,11 +96,47 @@ func TestTwinsAreMadeAnew(t *testing.T) {
 			}
 		})
 	}
-	t.Run("rewritten_program", func(t *testing.T) {
-		if m := newTwinned(t, []string{"unfit_rewritten_program"}).changeAfterTheEarlyDump(); m.Stats.Twins > 0 || m.Stats.NoTwins == "" {
-			t.Errorf("%d twins (%s), want none and a reason", m.Stats.Twins, m.Stats.NoTwins)
-		}
-	})
+}
+
+func TestTwinsAreGivenUp(t *testing.T) {
+	image := []string{"--layout=image", "--diskspace=128M"}
+	for fixture, want := range map[string]struct {
+		why  string
+		args []string
+	}{
+		"rewritten_program": {"text file busy", nil}, "one_shot_watch": {"one-shot", nil}, "full_disk": {"no space left", image},
+		"socket_in_an_image": {"inode number", image}, "sent_from_a_bind_mount": {"in flight", nil},
+	} {
+		t.Run(fixture, func(t *testing.T) {
+			if m := newTwinned(t, []string{"unfit_" + fixture}, want.args...).changeAfterTheEarlyDump(); m.Stats.Twins > 0 || !strings.Contains(m.Stats.NoTwins, want.why) {
+				t.Errorf("%d twins (%s), want none and %q", m.Stats.Twins, m.Stats.NoTwins, want.why)
+			}
+		})
+	}
+}
+
+func TestTwinsPayForTheirMemory(t *testing.T) {
+	g := newTwinned(t, []string{"more_shared_memory"})
+	r := g.migrateWith(twinsResume.After(), failpoint.Hold, g.open)
+	if m := g.lastMigration(); r.Code != 0 || m.Stats.Twins == 0 || len(misfits(t, m)) > 0 {
+		t.Fatalf("%+v: %+v, %q", r, m.Stats, misfits(t, m))
+	}
+	if kib, err := strconv.Atoi(strings.TrimSpace(g.sh("awk '/^Shmem:/ { print $2 }' /proc/meminfo"))); err != nil || kib < 14<<10 {
+		t.Errorf("it is charged for %d KiB of shared memory (%v)", kib, err)
+	}
+}
+
+// A restore that is cut short may leave a deleted file under a name.
+func TestTwinsThatHaveSpoiledTheCopy(t *testing.T) {
+	g := newQuietGuest(t)
+	g.sh("exec 3>/deleted; rm /deleted; setsid sleep 1000 </dev/null >/dev/null 2>&1 &")
+	g.start("alone_in_epoll")
+	r := g.migrateAt(g.destination, twinsMake.After(), failpoint.Fail, func() {})
+	if r.Code == 0 || !strings.Contains(r.Stderr, "spoiled the copy") || g.lastMigration().Stats.NoTwins == "" {
+		t.Fatalf("%+v: %+v", r, g.lastMigration().Stats)
+	}
+	g.awaitSleeper("the abort")
+	g.must("migrate", g.name, "--to", g.destination, "--standby=false")
 }
 
 // restartAgent is for one that is killing itself.

@@ -98,6 +98,129 @@ FIXTURE(fits_replaced_file)
 	CHECK(pread(fd, &c, 1, 0) == 1 && c == 'n' && pread(SYS(open("f", O_RDONLY)), &c, 1, 1) == 1 && c == 'x');
 }
 
+static int byte_at(int fd, long at) { char c; return pread(fd, &c, 1, at) == 1 ? c : -1; }
+
+/* The file that is replaced has the name of a deleted one, which is still mapped. */
+FIXTURE(fits_replaced_namesake)
+{
+	int fd;
+
+	map(1, MAP_SHARED, fd = file("db", 1, '1'), 0);
+	SYS(close(fd) | close(file("new", 1, '2')) | rename("new", "db"));
+	fd = SYS(open("db", O_RDWR));
+	early();
+	SYS(close(fd) | close(file("new", 1, '3')) | rename("new", "db"));
+	CHECK(open("db", O_RDWR) == fd);
+	last();
+	CHECK(byte_at(fd, 0) == '3' && pwrite(fd, "4", 1, 0) == 1 && byte_at(SYS(open("db", O_RDONLY)), 0) == '4');
+}
+
+/* The page at the end of the shorter size has become a hole. */
+FIXTURE(fits_truncated_in_memory)
+{
+	int grown = file("/dev/shm/grown", 1024, 'o'), shrunk = file("/dev/shm/shrunk", 1024, 'o');
+
+	put(grown, "tail");
+	early();
+	CHECK(!ftruncate(grown, 512 * PAGE) && !ftruncate(grown, 2048 * PAGE) && !ftruncate(shrunk, 512 * PAGE) && !ftruncate(shrunk, 600 * PAGE + 100));
+	last();
+	CHECK(byte_at(grown, 0) == 'o' && byte_at(grown, 1024 * PAGE) == 0 && byte_at(shrunk, 600 * PAGE) == 0);
+}
+
+static int refuses_a_lock(int fd, int posix)
+{
+	char link[64];
+	int status;
+	pid_t child = SYS(fork());
+
+	sprintf(link, "/proc/self/fd/%d", fd);
+	if (!child)
+		_exit(posix ? fcntl(fd, F_SETLK, &(struct flock){ F_WRLCK }) != 0 : flock(SYS(open(link, O_RDWR)), LOCK_EX | LOCK_NB) != 0);
+	SYS(waitpid(child, &status, 0));
+	return status != 0;
+}
+
+FIXTURE(fits_locks_on_other_files)
+{
+	int pipes[2], pair[2], null = SYS(open("/dev/null", O_RDWR));
+
+	CHILD(SYS(flock(SYS(open("/dev/zero", O_RDWR)), LOCK_EX)));
+	SYS(pipe(pipes) | socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
+	SYS(flock(pipes[1], LOCK_EX) | flock(null, LOCK_EX) | fcntl(pipes[1], F_SETLK, &(struct flock){ F_WRLCK }) | fcntl(pair[0], F_SETLK, &(struct flock){ F_WRLCK }));
+	early();
+	last();
+	CHECK(refuses_a_lock(pipes[1], 0) && refuses_a_lock(pipes[1], 1) && refuses_a_lock(pair[0], 1) && refuses_a_lock(null, 0));
+	CHECK(refuses_a_lock(SYS(open("/dev/zero", O_RDWR)), 0));
+}
+
+/* A child makes its own signalfd and epoll set, under the numbers that its parent's had. */
+FIXTURE(fits_signalfd_of_a_child)
+{
+	int signals, set, status, up[2];
+	sigset_t mask;
+	pid_t child;
+
+	SYS(pipe(up));
+	sigemptyset(&mask), sigaddset(&mask, SIGUSR1), sigprocmask(SIG_BLOCK, &mask, NULL);
+	signals = SYS(signalfd(-1, &mask, 0)), set = SYS(epoll_create1(0));
+	watch(set, EPOLL_CTL_ADD, signals, 1);
+	early();
+	close(set), close(signals);
+	if (!(child = SYS(fork()))) {
+		signals = SYS(signalfd(-1, &mask, 0)), set = SYS(epoll_create1(0));
+		watch(set, EPOLL_CTL_ADD, signals, 1);
+		put(up[1], ".");
+		_exit(epoll_wait(set, &(struct epoll_event){}, 1, -1) != 1);
+	}
+	CHECK(got(up[0], "."));
+	last();
+	alarm(60);
+	SYS(kill(child, SIGUSR1));
+	CHECK(wait(&status) == child && status == 0);
+}
+
+FIXTURE(unfit_dead_peer)
+{
+	int server = bound(SOCK_DGRAM, "@twins", 0), client = connected(SOCK_DGRAM, "@twins", 0);
+
+	early();
+	close(server);
+	CHECK(write(client, "x", 1) == -1 && errno == ECONNREFUSED);
+	last();
+	CHECK(write(client, "x", 1) == -1 && errno == ENOTCONN);
+}
+
+FIXTURE(unfit_one_shot_watch)
+{
+	char event[4096];
+	int log = file("/dev/shm/log", 1, 'o'), instance = SYS(inotify_init1(IN_NONBLOCK));
+
+	SYS(inotify_add_watch(instance, "/dev/shm/log", IN_CLOSE_WRITE | IN_ONESHOT));
+	early();
+	put(log, "x");
+	last();
+	close(log);
+	CHECK(read(instance, event, sizeof event) > 0);
+}
+
+/* The copy keeps the files of both FIFOs and of the socket. It runs alone: another FIFO could get the inode number that it frees. */
+FIXTURE(special_files)
+{
+	int used, replaced, server = bound(SOCK_DGRAM, "/cases/special_files/socket", 0);
+
+	SYS(mkfifo("used", 0600) | mkfifo("replaced", 0600));
+	put(used = SYS(open("used", O_RDWR)), "old"), put(replaced = SYS(open("replaced", O_RDWR)), "old");
+	early();
+	CHECK(got(used, "old"));
+	put(used, "new");
+	SYS(close(replaced)), SYS(unlink("replaced")), SYS(mkfifo("replaced", 0640)), SYS(utimes("socket", NULL));
+	put(replaced = SYS(open("replaced", O_RDWR)), "other");
+	last();
+	CHECK(got(SYS(open("used", O_RDONLY)), "new") && got(SYS(open("replaced", O_RDONLY)), "other"));
+	put(connected(SOCK_DGRAM, "/cases/special_files/socket", 0), "named");
+	CHECK(got(server, "named"));
+}
+
 FIXTURE(fits_sockets)
 {
 	int listener = bound(SOCK_STREAM, "/tmp/twins.stream", 0), log = bound(SOCK_DGRAM, "/tmp/twins.log", 0), pair[2], halved[2], client, server, sender, named, udp, tcp, netlink;
@@ -187,4 +310,96 @@ FIXTURE(fits_asynchronous_io)
 	CHECK(reads_ahead(ring, fd));
 	last();
 	CHECK(reads_ahead(ring, fd) && reads_ahead(ring, fd));
+}
+
+/* The restore of its twin makes both files. */
+FIXTURE(fits_times_of_directories)
+{
+	struct timespec old[] = { { 1000 }, { 1000 } };
+	struct stat a, b, c;
+	int deleted, server;
+
+	SYS(mkdir("a", 0700) | mkdir("b", 0700));
+	deleted = file("a/f", 1, 'o'), server = bound(SOCK_STREAM, "/cases/fits_times_of_directories/b/s", 0);
+	SYS(unlink("a/f"));
+	SYS(utimensat(AT_FDCWD, "a", old, 0) | utimensat(AT_FDCWD, "b", old, 0) | utimensat(AT_FDCWD, "b/s", old, 0));
+	sleep(3); /* the copy sends entries again that have just changed */
+	early();
+	SYS(close(deleted) | close(server));
+	last();
+	SYS(stat("a", &a) | stat("b", &b) | stat("b/s", &c));
+	CHECK(a.st_mtime == 1000 && b.st_mtime == 1000 && c.st_mtime == 1000);
+}
+
+FIXTURE(unfit_many_removals)
+{
+	char name[32];
+
+	SYS(mkdir("t", 0700)), SYS(mount("t", "t", "tmpfs", 0, NULL));
+	for (int i = 0; i < 6000; i++)
+		sprintf(name, "t/%d", i), close(file(name, 0, 0));
+	early();
+	for (int i = 0; i < 6000; i++)
+		sprintf(name, "t/%d", i), SYS(unlink(name));
+	last();
+}
+
+FIXTURE(unfit_small_files)
+{
+	char name[32];
+
+	early();
+	for (int i = 0; i < 100; i++)
+		sprintf(name, "/dev/shm/%d", i), close(file(name, 8, 'x'));
+	last();
+}
+
+/* It gets 8 MiB in a deleted file, and as much in small memfds. */
+FIXTURE(more_shared_memory)
+{
+	char page[PAGE] = "x";
+
+	early();
+	file("/dev/shm/deleted", 2048, 'x'), SYS(unlink("/dev/shm/deleted"));
+	for (int i = 0; i < 16; i++)
+		for (int fd = SYS(memfd_create("m", 0)), n = 0; n < 128; n++)
+			SYS(write(fd, page, PAGE));
+	last();
+}
+
+/* Its disk has room for only one of the two. */
+FIXTURE(unfit_full_disk)
+{
+	int fd = file("old", 18000, 'o');
+
+	early();
+	file("new", 0, 0); /* with another inode number, or the copy would take it for the old one */
+	SYS(close(fd)), SYS(unlink("old")), sync();
+	fd = file("new", 18000, 'n');
+	last();
+	CHECK(byte_at(fd, 17999 * PAGE) == 'n');
+}
+
+/* A socket that is bound again gets the lowest free inode number, and so does the new file. */
+FIXTURE(unfit_socket_in_an_image)
+{
+	close(file("first", 1, 'f'));
+	bound(SOCK_STREAM, "/cases/unfit_socket_in_an_image/s", 0);
+	SYS(unlink("first"));
+	early();
+	close(file("new", 1, 'n'));
+	last();
+}
+
+FIXTURE(unfit_sent_from_a_bind_mount)
+{
+	int pair[2], fd = file("/gate/f", 1, 'f');
+	union { struct cmsghdr header; char room[CMSG_SPACE(sizeof fd)]; } control = { { CMSG_LEN(sizeof fd), SOL_SOCKET, SCM_RIGHTS } };
+	struct msghdr message = { .msg_iov = &(struct iovec){ "x", 1 }, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control };
+
+	memcpy(CMSG_DATA(&control.header), &fd, sizeof fd);
+	SYS(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair) | flock(fd, LOCK_SH));
+	SYS(sendmsg(pair[0], &message, 0)), SYS(close(fd));
+	early();
+	last();
 }

@@ -229,3 +229,41 @@ FIXTURE(fits_sandbox)
 	last();
 	CHECK(wake(line, child));
 }
+
+/* Its twin executes the program with other credentials than it did, and has its memory map open. */
+FIXTURE(fits_exec_with_another_group)
+{
+	struct rlimit stack;
+	char c;
+
+	SYS(getrlimit(RLIMIT_STACK, &stack));
+	if (getenv("AGAIN")) {
+		CHECK(dup2(SYS(open("/proc/self/maps", O_RDONLY)), 100) == 100);
+		last();
+		CHECK(!getrlimit(RLIMIT_STACK, &stack) && stack.rlim_cur == 64 << 20 && read(100, &c, 1) == 1);
+		return;
+	}
+	stack.rlim_cur = 64 << 20;
+	SYS(dup2(SYS(open("/proc/self/maps", O_RDONLY | O_CLOEXEC)), 100) | setrlimit(RLIMIT_STACK, &stack));
+	SYS(setresgid(0, 5, 0));
+	early();
+	SYS(setresgid(0, 0, 0) | setenv("AGAIN", "1", 1));
+	SYS(execl("/bin/cases", "cases", "fits_exec_with_another_group", NULL));
+}
+
+/* An exec of its twin would end the memory map that it has open. */
+FIXTURE(unfit_renamed_program)
+{
+	int maps;
+	char c;
+
+	if (!getenv("AGAIN")) {
+		CHECK(!system("cp /bin/cases copy") && !setenv("AGAIN", "1", 1));
+		SYS(execl("./copy", "cases", "unfit_renamed_program", NULL));
+	}
+	maps = SYS(open("/proc/self/maps", O_RDONLY));
+	early();
+	SYS(rename("copy", "copy.old"));
+	last();
+	CHECK(read(maps, &c, 1) == 1);
+}

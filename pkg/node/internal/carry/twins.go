@@ -17,6 +17,9 @@ type Follower interface {
 	Since(early Unit, made func(Ref) bool) error
 }
 
+// Tidier is a late unit that undoes what a restore does to the files. The last dump may no longer name those that the twins' restore has changed.
+type Tidier interface{ Tidy(*Guest) error }
+
 // Tracee is a stopped thread that makes system calls.
 type Tracee interface {
 	Call(number uintptr, args ...uintptr) (uintptr, error)
@@ -88,6 +91,13 @@ func blank(units []Unit) []Unit {
 		}
 	}
 	return units
+}
+
+// Tidy runs each [Tidier] with the early state, once the twins are held.
+func (t *Target) Tidy() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return each(t.guest, t.twins.early, func(u Tidier) error { return u.Tidy(t.guest) })
 }
 
 // Guest is the restored container. It is not to be used beside the other methods.

@@ -32,7 +32,7 @@ func (m memoryAndSleepers) Twins() (_ cluster.TwinsPolicy, obstacle error) {
 		return cluster.TwinsNever, errors.New("they are turned off")
 	case !s.has(twins.Feature):
 		obstacle = errors.New("the source's CRIU is too old")
-	case !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
+	case !slices.Contains(s.Readers, twins.Word) || !slices.Contains(s.Readers, carry.CRIUFeature(twins.Feature)):
 		obstacle = errors.New("the target's agent or CRIU is too old")
 	}
 	return hostconfig.Twins(), obstacle

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,9 +17,9 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
-	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // stepUpdate is for tests of faults.
@@ -68,7 +69,7 @@ func (t *Restorer) MakeTwins(ctx context.Context, dir string, store *pagestore.S
 	}
 	s.Set, err = twins.Prepare(early, twins.Config{
 		Binds: binds, Store: store, Taken: taken, Foreign: notCRIUs, CRIU: func() int { return t.worker.Pid() },
-		Allocate: func(extents []sharedmem.Extent) error { return t.fillShared(context.WithoutCancel(ctx), extents) },
+		Numbered: slices.ContainsFunc(t.box.Volumes, storage.Volume.KeepsInodes),
 	})
 	if t.twins = s; err != nil {
 		return 0, err
@@ -83,6 +84,9 @@ func (t *Restorer) MakeTwins(ctx context.Context, dir string, store *pagestore.S
 		if complete, err := lazypages.Watch(ctx, t.boxes.MemoryRecord(t.c.CTID)); err != nil || !complete {
 			return 0, errors.Join(errors.New("they have not got their memory"), err)
 		}
+	}
+	if err := t.carry.Tidy(); err != nil {
+		return 0, err
 	}
 	if err := s.Stand(ctx, t.carry.Guest()); err != nil {
 		return 0, err

@@ -15,14 +15,20 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
+	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
+
+// mostWrites limits the changes of small files, which no estimate counts.
+const mostWrites = 5000
 
 // fileWrites make the files in memory of twins equal to those of a later dump.
 type fileWrites struct {
 	base  int // the host's id of the container's root
+	grown int // pages that small files get
 	small []func() error
 	large []func(*twins.Update) error
 }
@@ -107,18 +113,21 @@ func (all memoryFiles) compare(last memoryFiles, base uint32) (w fileWrites, err
 			}
 		}
 	}
+	if len(w.small) > mostWrites || w.grown > sharedmem.FewPages { // the pages would count as the agent's
+		return w, fmt.Errorf("small files in memory need %d changes and %d new pages", len(w.small), w.grown)
+	}
 	return w, nil
 }
 
 func (w *fileWrites) plan(was, now *archive) error {
-	planned := len(w.small)
+	planned, linked := len(w.small), was.linked()
 	stays := func(name string) bool {
 		a, b := was.entries[name].header, now.entries[name].header
 		return a != nil && b != nil && a.Typeflag == b.Typeflag && a.Linkname == b.Linkname
 	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(was.entries))) {
 		if kind := was.entries[name].header.Typeflag; !stays(name) {
-			if madeKinds[kind] == 0 || was.linked(name) {
+			if madeKinds[kind] == 0 || linked[name] {
 				return fmt.Errorf("%q in a tmpfs was removed, and is a device or has links", name)
 			}
 			w.small = append(w.small, func() error {
@@ -147,13 +156,15 @@ func (w *fileWrites) plan(was, now *archive) error {
 	return nil
 }
 
-func (a *archive) linked(name string) bool {
+// linked returns the names that hard links lead to.
+func (a *archive) linked() map[string]bool {
+	names := map[string]bool{}
 	for _, f := range a.entries {
-		if f.header.Typeflag == tar.TypeLink && path.Clean(f.header.Linkname) == name {
-			return true
+		if f.header.Typeflag == tar.TypeLink {
+			names[path.Clean(f.header.Linkname)] = true
 		}
 	}
-	return false
+	return names
 }
 
 // make makes it empty.
@@ -179,6 +190,8 @@ func (w *fileWrites) planFile(in *archive, name string, was, now archived) error
 	case kind != unix.S_IFREG || now.pages != nil || isSparse(h) || isSparse(was.header):
 		return errors.New("has changed, and has holes")
 	default:
+		pages := func(content []byte) int { return (len(content) + memory.PageSize - 1) / memory.PageSize }
+		w.grown += max(0, pages(now.content)-pages(was.content))
 		w.small = append(w.small, func() error {
 			f, err := in.open(name)
 			if err != nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/rlimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/vdso"
 )
 
@@ -145,7 +146,7 @@ func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.
 
 // Carries names the kinds of state that this engine restores, and the highest resource limits that it can give.
 func (e *Engine) Carries() []string {
-	kinds := append(carry.Names(e.units(nil)), extendedDevices)
+	kinds := append(carry.Names(e.units(nil)), extendedDevices, twins.Word)
 	if !slices.Contains(turnedOff(), ahead.Word) {
 		kinds = append(kinds, ahead.Word)
 	}

@@ -13,6 +13,9 @@ import (
 // Feature is that of our build of CRIU.
 const Feature = "twins"
 
+// Word is among what an agent carries if it makes twins. A released one lists the features of any CRIU.
+const Word = "standby-restore"
+
 // As in criu/vz/twins.c.
 const (
 	orderImages int32 = iota

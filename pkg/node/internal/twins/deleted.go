@@ -14,6 +14,7 @@ import (
 	images_time "github.com/checkpoint-restore/go-criu/v7/crit/images/time"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
@@ -59,28 +60,44 @@ func (u *Update) planDeleted(f *regfile.RegFileEntry, r *remap.RemapFilePathEntr
 	return err
 }
 
-// makeDeleted does as CRIU, also if another file has its name by now.
-func (o *opener) makeDeleted(d *deletedFile) error {
+// createAndRemove does as CRIU, also if another file has its name by now. It leaves no name behind if the twin fails.
+func (o *opener) createAndRemove(d *deletedFile) error {
 	name := d.place.GetName()
-	err := error(unix.EEXIST)
-	for _, suffix := range []string{"", ".cr_link"} {
-		if errors.Is(err, unix.EEXIST) {
-			name = d.place.GetName() + suffix
-			d.fd, err = o.openPath(d.place.GetMntId(), name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	root, _ := o.u.rootFor(d.place.GetMntId(), name) // it has just been used
+	root, _ := o.u.rootFor(d.place.GetMntId(), name) // see checkPath
 	dir, err := carry.OpenInRoot(root, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return err
 	}
+	defer unix.Close(dir)
+	for _, name := range []string{name, name + ".cr_link"} {
+		if unix.Fstatat(dir, path.Base(name), new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW) != unix.ENOENT {
+			continue
+		}
+		if d.fd, err = o.openPath(d.place.GetMntId(), name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL); errors.Is(err, unix.EEXIST) {
+			return err
+		}
+		return errors.Join(err, unix.Unlinkat(dir, path.Base(name), 0))
+	}
+	return unix.EEXIST
+}
+
+func (o *opener) makeDeleted(d *deletedFile) error {
+	err := o.createAndRemove(d)
 	uid, badUID := o.u.hostID(uint64(d.head.GetUid()))
 	gid, badGID := o.u.hostID(uint64(d.head.GetGid()))
-	if err := errors.Join(unix.Unlinkat(dir, path.Base(name), 0), unix.Close(dir), badUID, badGID); err != nil {
+	if err := errors.Join(err, badUID, badGID); err != nil {
 		return err
+	}
+	pages, size := &memory.Pages{}, uint64(0)
+	for _, c := range d.chunks {
+		first := c.Entry.GetOff() / memory.PageSize
+		size = max(size, c.Entry.GetOff()+uint64(len(c.Data)))
+		pages.Add(first, (c.Entry.GetOff()+uint64(len(c.Data))+memory.PageSize-1)/memory.PageSize-first)
+	}
+	if o.u.mounts.kinds[d.place.GetMntId()] == "tmpfs" && o.u.mustCharge(pages.Len()) {
+		if err := charge(o.Task, d.fd, pages, int64(size)); err != nil {
+			return err
+		}
 	}
 	for _, c := range d.chunks {
 		for at, rest := int64(c.Entry.GetOff()), c.Data; len(rest) > 0; {

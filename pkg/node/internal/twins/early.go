@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/eventpoll"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
 	file_lock "github.com/checkpoint-restore/go-criu/v7/crit/images/file-lock"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/fsnotify"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/mm"
 	remap "github.com/checkpoint-restore/go-criu/v7/crit/images/remap-file-path"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/timens"
@@ -52,25 +54,27 @@ const (
 	fieldMemfdMode       protowire.Number = 9  // of memfd_inode_entry
 )
 
-const lockImage = "filelocks.img"
-
 // unfit tells why twins cannot be made from a dump, or become it.
 func (d *dump) unfit(mounts mountTables) error {
-	if raw := d.rest[lockImage]; raw != nil {
-		const lease = 8
-		locks, err := criuimg.Decode(raw, &file_lock.FileLockEntry{})
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(locks, func(l *file_lock.FileLockEntry) bool { return l.GetFlag()&lease != 0 }) {
-			return errors.New("a lease would hold up the copy of its file")
-		}
+	if _, err := d.readLocks(); err != nil {
+		return err
 	}
 	for _, f := range d.files {
 		socket := f.GetUsk().GetMntId()
 		if mounts.bound[socket] && len(f.GetUsk().GetName()) > 0 || f.Fifo != nil && d.onBind(mounts, f.Fifo.GetRegfId()) {
 			return errors.New("they would make or open a socket or a FIFO in a bind mount")
 		}
+		kind, mounted := mounts.kinds[socket]
+		if name := socketName(f.Usk); mounts.numbered && name != "" && name[0] != 0 && mounted && kind != "tmpfs" {
+			return fmt.Errorf("the socket %q would take an inode number in a disk image that a new file may need", name)
+		}
+		if slices.ContainsFunc(f.GetIfy().GetWd(), func(w *fsnotify.InotifyWdEntry) bool { return w.GetMask()&unix.IN_ONESHOT != 0 }) {
+			return errors.New("an update could use up a one-shot inotify watch")
+		}
+	}
+	sent, err := d.inFlight()
+	if err != nil || slices.ContainsFunc(sent, func(id uint32) bool { return d.onBind(mounts, id) }) {
+		return cmp.Or(err, errors.New("a file in a bind mount is in flight"))
 	}
 	type object struct{ kind, id uint32 }
 	used := map[object]bool{}

@@ -24,6 +24,11 @@ const (
 	pidfdID, pidfdInode, pidfdFlags, pidfdPID, pidfdOwner protowire.Number = 1, 2, 3, 4, 5
 )
 
+// mostNew limits the files that an update opens for descriptors, and those for mappings. No estimate counts them, and planning one takes a look at all.
+const mostNew = 2000
+
+var errTooMany = fmt.Errorf("more than %d files are new", mostNew)
+
 // identity tells which object of the source's kernel an open file is, where it has only one. It is zero for the others.
 type identity struct {
 	kind   fdinfo.FdTypes
@@ -85,6 +90,9 @@ func (u *Update) planFile(id uint32) (err error) {
 			return errors.New("it is neither TCP nor UDP")
 		}
 		return nil
+	}
+	if len(u.made)-len(u.sockets) > mostNew {
+		return errTooMany
 	}
 	blank, now := anonymous(f), anonymous(f)
 	make, err := u.maker(id, blank)

@@ -21,18 +21,20 @@ type mountTables struct {
 	tables    map[uint32]mounts.Table // by namespace
 	namespace map[int32]uint32        // by mount
 	bound     map[int32]bool          // the mounts that show a part of a bind mount
+	kinds     map[int32]string        // the type of each mount's file system
+	numbered  bool                    // see [Config]
 }
 
 // readMounts takes the mount points of the bind mounts, and the namespace in which they are.
 func readMounts(dir string, binds []string, namespace uint32) (m mountTables, err error) {
-	m.namespace, m.bound = map[int32]uint32{}, map[int32]bool{}
+	m.namespace, m.bound, m.kinds = map[int32]uint32{}, map[int32]bool{}, map[int32]string{}
 	m.tables, err = mounts.ReadNamespaces(dir)
 	bound := slices.DeleteFunc(slices.Clone(m.tables[namespace]), func(b mounts.Mount) bool {
 		return !slices.ContainsFunc(binds, func(point string) bool { return carry.Within(b.Point, point) })
 	})
 	for number, table := range m.tables {
 		for _, e := range table {
-			m.namespace[int32(e.ID)] = number
+			m.namespace[int32(e.ID)], m.kinds[int32(e.ID)] = number, e.Type
 			if slices.ContainsFunc(bound, func(b mounts.Mount) bool { return b.Device == e.Device && carry.Within(e.Root, b.Root) }) {
 				m.bound[int32(e.ID)] = true
 			}
@@ -93,7 +95,9 @@ func (u *Update) planMapped(id uint32, flags int) error {
 	if _, known := u.mapped[opening{id, flags}]; known {
 		return nil
 	}
-	u.mapped[opening{id, flags}] = -1
+	if u.mapped[opening{id, flags}] = -1; len(u.mapped) > mostNew {
+		return errTooMany
+	}
 	if err := u.checkPath(id); err != nil {
 		return fmt.Errorf("%s: %w", describe(u.last.files[id]), err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	core_x86 "github.com/checkpoint-restore/go-criu/v7/crit/images/core-x86"
@@ -21,21 +22,24 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/vdso"
 )
 
-// compareProgram plans an exec if a twin has another program than its original, or another start of it. Only that changes /proc/PID/exe
-// without privileges, and gives those of a set-user-ID program.
+// compareProgram plans an exec if the original has made one. Only that changes /proc/PID/exe without privileges, and gives those of a
+// set-user-ID program.
 func (u *Update) compareProgram(c *change) error {
 	was, now := c.was, c.now
 	if now.vdso() == nil {
 		return errors.New("it has no vDSO")
 	}
-	if u.sameFile(was.dump, was.mm.GetExeFileId(), now.mm.GetExeFileId()) == nil && was.vdso().GetStart() == now.vdso().GetStart() {
-		return nil
+	if was.vdso().GetStart() == now.vdso().GetStart() { // an exec would have moved it
+		return u.sameFile(was.dump, was.mm.GetExeFileId(), now.mm.GetExeFileId())
+	}
+	if u.last.remaps[now.mm.GetExeFileId()] != nil {
+		return errors.New("it has started a program that is deleted")
 	}
 	if !vdso.Is(u.stored(now.pid, now.vdso().GetStart(), now.vdso().GetEnd())) { // only a restore makes a proxy for it
 		return errors.New("it has started a program under another kernel")
 	}
 	if !survivesExec(was.threads[0].core) {
-		return errors.New("it has started a program, and has a personality, a segment register or CPUID turned off")
+		return errors.New("it has started a program, and has a rare setting that an exec resets")
 	}
 	c.execs, c.was = true, was.executed(now)
 	return u.planMapped(now.mm.GetExeFileId(), unix.O_PATH)
@@ -43,9 +47,29 @@ func (u *Update) compareProgram(c *change) error {
 
 // survivesExec tells whether a thread has none of the rare settings that an exec may reset.
 func survivesExec(core *criu_core.CoreEntry) bool {
-	const noCPUID = 7 // of vz_thread_entry
-	off, _ := criuimg.TakeNumber(criuimg.TakeMessage(proto.CloneOf(core.ThreadCore), fieldThreadSettings), noCPUID)
-	return off == 0 && core.Tc.GetPersonality() == 0 && !slices.ContainsFunc(core.ThreadInfo.Tls, func(d *core_x86.UserDescT) bool { return d.GetLimit() != 0 })
+	const speculation, noCPUID, tiles = 4, 7, 5 // of vz_thread_entry; the last is of vz_memory_entry
+	settings := criuimg.TakeMessage(proto.CloneOf(core.ThreadCore), fieldThreadSettings)
+	off, _ := criuimg.TakeNumber(settings, noCPUID)
+	amx, _ := criuimg.TakeNumber(criuimg.TakeMessage(proto.CloneOf(core.Tc), fieldMemory), tiles)
+	if off|amx != 0 || slices.ContainsFunc(criuimg.TakeNumbers(settings, speculation), func(state uint64) bool { return state&unix.PR_SPEC_DISABLE_NOEXEC != 0 }) {
+		return false
+	}
+	return core.Tc.GetPersonality() == 0 && !slices.ContainsFunc(core.ThreadInfo.Tls, func(d *core_x86.UserDescT) bool { return d.GetLimit() != 0 })
+}
+
+// doubtProcFiles has the files in /proc of a process that executes a program opened anew: some are bound to its address space.
+func (u *Update) doubtProcFiles() error {
+	if !slices.ContainsFunc(u.changes, func(c *change) bool { return c.execs && c.parent == nil }) {
+		return nil
+	}
+	for id, f := range u.early.files {
+		for part := range strings.SplitSeq(f.GetReg().GetName(), "/") {
+			if pid, err := strconv.Atoi(part); err == nil && u.byPID[pid] != nil && u.byPID[pid].execs && u.mounts.kinds[f.Reg.GetMntId()] == "proc" {
+				u.stale[id] = errors.New("its process has started a program")
+			}
+		}
+	}
+	return nil
 }
 
 // executed is what [Update.exec] leaves of a process on its way to another.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
@@ -45,18 +46,44 @@ func (m *sharedMemory) write(first uint64, content []byte) error {
 }
 
 func (m *sharedMemory) expect(pages *memory.Pages) error {
-	if pages.Len() <= sharedmem.FewPages {
+	if !m.set.mustCharge(pages.Len()) {
 		return nil
 	}
 	f, size, err := m.file()
 	if err != nil {
 		return err
 	}
-	var all []sharedmem.Extent
-	for first, n := range within(pages, 0, uint64(size)/memory.PageSize) {
-		all = append(all, sharedmem.Extent{To: f, First: first, Pages: n})
+	return inject.Run(m.set.guest, func(s *inject.Session) error {
+		init, err := m.set.twins[1].in(s)
+		if err != nil {
+			return err
+		}
+		return charge(init, int(f.Fd()), pages, size)
+	})
+}
+
+// mustCharge tells whether new pages in memory are too many, with all before them, to count as the agent's.
+func (s *Set) mustCharge(pages uint64) bool {
+	if s.uncharged+pages > sharedmem.FewPages {
+		return pages > 0
 	}
-	return m.set.cfg.Allocate(all)
+	s.uncharged += pages
+	return false
+}
+
+// charge has a twin make pages of a file of some size, so that they count as the container's.
+func charge(t *inject.Task, file int, pages *memory.Pages, size int64) error {
+	return t.Lend(file, func(fd int) error {
+		for first, n := range pages.Runs() {
+			at := int64(first * memory.PageSize)
+			if length := min(int64(n*memory.PageSize), size-at); length > 0 {
+				if err := t.Do(unix.SYS_FALLOCATE, fd, unix.FALLOC_FL_KEEP_SIZE, int(at), int(length)); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
 }
 
 func (m *sharedMemory) drop(first, n uint64) error {
@@ -91,7 +118,9 @@ func (u *Update) CompleteFile(segment uint64, pages *memory.Pages, was, size int
 		if err != nil {
 			return err
 		}
-		p.has.Remove(uint64(min(was, size))/memory.PageSize, 1) // it had only a part of that
+		if edge := uint64(min(was, size)) / memory.PageSize; pages.Has(edge) { // it had only a part of that. A hole is punched below
+			p.has.Remove(edge, 1)
+		}
 	}
 	return p.complete(u.cfg.Store, pages)
 }

@@ -180,7 +180,7 @@ func (u *Update) compareTask(c *change, a, b *criu_core.TaskCoreEntry) error {
 		}
 	}
 	for resource, now := range b.GetRlimits().GetRlimits() {
-		if was := a.Rlimits.Rlimits[resource]; !proto.Equal(was, now) {
+		if was := a.Rlimits.Rlimits[resource]; !proto.Equal(was, now) || resource == unix.RLIMIT_STACK && c.fresh() { // an exec may have lowered that
 			when := &c.finally // a lower limit may be below what it has
 			if now.GetCur() > was.GetCur() {
 				when = &c.raises

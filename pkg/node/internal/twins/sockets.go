@@ -91,7 +91,7 @@ func compareOptions(was, now **sk_opts.SkOptsEntry) (changes []fileChange, err e
 	return changes, differ(a, b)
 }
 
-// compareUnix clears what can change. A socket loses its peer when the twins close that.
+// compareUnix clears what can change. A stream loses its peer when the twins close that.
 func compareUnix(was, now *sk_unix.UnixSkEntry) ([]fileChange, error) {
 	changes, err := compareOptions(&was.Opts, &now.Opts)
 	if how := now.GetShutdown(); how != was.GetShutdown() && was.GetShutdown()&^how == 0 {
@@ -109,7 +109,7 @@ func compareUnix(was, now *sk_unix.UnixSkEntry) ([]fileChange, error) {
 			e.State = nil
 		}
 	}
-	if now.GetPeer() == 0 {
+	if now.GetPeer() == 0 && now.GetType() != unix.SOCK_DGRAM { // the image of a datagram socket does not tell whether it has noticed
 		was.Peer = now.Peer
 	}
 	return changes, err
@@ -171,7 +171,9 @@ func (u *Update) boundMaker(e *sk_unix.UnixSkEntry) (maker, error) {
 		if st, missing := task.Lstat(name); name[0] != 0 && missing == nil && st.Mode&unix.S_IFMT == unix.S_IFSOCK { // the copy has made it
 			err = task.Do(unix.SYS_UNLINK, []byte(name+"\x00"))
 		}
-		err = errors.Join(err, task.Lend(fd, func(fd int) error { return task.Do(unix.SYS_BIND, fd, carry.UnixAddress(name), len(carry.UnixAddress(name))) }))
+		err = errors.Join(err, task.Lend(fd, func(fd int) error {
+			return task.Do(unix.SYS_BIND, fd, carry.UnixAddress(name), len(carry.UnixAddress(name)))
+		}))
 		if err == nil && name[0] != 0 {
 			err = u.setPermissions(fd, e.FilePerms)
 		}
@@ -262,6 +264,17 @@ func (u *Update) planClients() error {
 }
 
 type packet = criuimg.Record[*sk_packet.SkPacketEntry]
+
+// inFlight lists the files in the queues of the unix sockets.
+func (d *dump) inFlight() (files []uint32, _ error) {
+	packets, err := criuimg.Records(d.rest[socketImage], &sk_packet.SkPacketEntry{}, (*sk_packet.SkPacketEntry).GetLength)
+	for _, p := range packets {
+		for _, control := range p.Entry.Scm {
+			files = append(files, control.Rights...)
+		}
+	}
+	return files, err
+}
 
 // queues are those of the unix sockets in the early dump and in the last, by id.
 type queues [2]map[uint32][]packet

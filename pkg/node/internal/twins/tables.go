@@ -35,9 +35,6 @@ func (u *Update) compareTables(c *change) error {
 		if b.XattrSecuritySelinux != nil || len(b.ProtoReflect().GetUnknown()) > 0 {
 			return fmt.Errorf("descriptor %d has a label", fd)
 		}
-		if b.GetType() == fdinfo.FdTypes_EVENTPOLL && u.instances[b.GetId()].change == nil {
-			u.instances[b.GetId()] = instance{c, fd}
-		}
 		if stays[fd] = a != nil && a.GetType() == b.GetType() && u.pair(a.GetId(), b.GetId()); !stays[fd] {
 			c.table.install = append(c.table.install, b)
 		} else if a.GetFlags() != b.GetFlags() {
@@ -52,7 +49,7 @@ func (u *Update) compareTables(c *change) error {
 	return nil
 }
 
-// instance is a descriptor of an epoll instance in the last dump.
+// instance is a descriptor of an epoll instance in the last dump. As in a restore, its first holder in the tree adds the entries.
 type instance struct {
 	*change
 	fd int
@@ -61,6 +58,11 @@ type instance struct {
 // planTables finds where each new descriptor comes from.
 func (u *Update) planTables() error {
 	for _, c := range u.changes {
+		for fd, e := range c.now.fds {
+			if e.GetType() == fdinfo.FdTypes_EVENTPOLL && u.instances[e.GetId()].change == nil {
+				u.instances[e.GetId()] = instance{c, fd}
+			}
+		}
 		for _, e := range c.table.install {
 			var err error
 			if was, paired := u.pairs.early[e.GetId()]; paired {
@@ -100,7 +102,11 @@ func (u *Update) compareEpoll(id uint32) error {
 			return errors.New("an entry is of an unknown kind")
 		}
 		a := left[b.GetTfd()]
-		if file, ok := u.pairs.early[after.now.watched(b)]; ok && a != nil && file == before.watched(a) && a.GetEvents() == b.GetEvents() && a.GetData() == b.GetData() {
+		file, ok := u.pairs.early[after.now.watched(b)]
+		if u.early.files[file].GetSgfd() != nil && before != nil && before.pid != after.pid() { // it waits for the signals of the process that has added it
+			ok = false
+		}
+		if ok && a != nil && file == before.watched(a) && a.GetEvents() == b.GetEvents() && a.GetData() == b.GetData() {
 			delete(left, b.GetTfd())
 		} else {
 			after.table.watch = append(after.table.watch, watch{after.fd, b})

@@ -43,6 +43,7 @@ type change struct {
 	table    table
 	raises   []func(*inject.Task) error // of limits
 	settings []func(*inject.Task) error
+	locks    []func(*inject.Task) error
 	finally  []func(*inject.Task) error // what takes rights away, or is lost with a change of credentials
 }
 

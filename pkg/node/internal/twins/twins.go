@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +23,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
-	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // Config is what twins need of the restore that makes them.
@@ -32,11 +32,11 @@ type Config struct {
 	Taken time.Time
 	// Foreign tells whether the caller compares a file among the images.
 	Foreign func(name string) bool
-	// Allocate makes pages of shared memory that count as the container's.
-	Allocate func([]sharedmem.Extent) error
-	CRIU     func() int // its pid
+	CRIU    func() int // its pid
 	// Binds are the mount points of what the container uses meanwhile on the source.
 	Binds []string
+	// Numbered tells whether the files of a disk keep their inode numbers.
+	Numbered bool
 }
 
 // Set is the twins of one container. Follow may be called beside the other methods.
@@ -48,15 +48,16 @@ type Set struct {
 	guest    *carry.Guest
 	twins    map[int]*twin // by pid in the container; no zombies
 	byHost   map[int]*twin
-	holders  map[uint32]*holding // by file
+	holders  map[uint32]*holding // by file: the first in the tree
 	mounts   mountTables
 	roots    map[uint32]int // of the mount namespaces
 	held     witnesses
 
-	mu       sync.Mutex
-	segments map[uint64]*space
-	spoiled  error // why their memory is not known
-	closed   bool
+	mu        sync.Mutex
+	segments  map[uint64]*space
+	uncharged uint64 // see charge
+	spoiled   error  // why their memory is not known
+	closed    bool
 }
 
 // twin is a process as the early dump has it, but for what it was not given or has let go of.
@@ -85,7 +86,7 @@ func Prepare(dir string, cfg Config) (*Set, error) {
 		return nil, err
 	}
 	tables, err := readMounts(dir, cfg.Binds, d.processes[1].ids.GetMntNsId())
-	if err == nil {
+	if tables.numbered = cfg.Numbered; err == nil {
 		err = d.unfit(tables)
 	}
 	if err != nil {
@@ -147,9 +148,11 @@ func (s *Set) addTwin(p *process, hosts map[int]int) (t *twin, err error) {
 
 func (s *Set) findHolders() {
 	s.holders = map[uint32]*holding{}
-	for _, t := range s.twins {
-		for fd, e := range t.fds {
-			s.holders[e.GetId()] = &holding{t, fd}
+	for _, entry := range slices.Backward(s.early.tree) {
+		if t := s.twins[int(entry.GetPid())]; t != nil {
+			for fd, e := range t.fds {
+				s.holders[e.GetId()] = &holding{t, fd}
+			}
 		}
 	}
 }

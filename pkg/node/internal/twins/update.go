@@ -56,7 +56,7 @@ func (s *Set) Compare(dir string, kept map[int][]Sleeper) (*Update, error) {
 		return nil, err
 	}
 	unfit := func() error { return last.unfit(s.mounts) }
-	for _, step := range []func() error{unfit, u.compareClocks, u.compareRest, u.compareTrees, u.compareProcesses, u.compareFiles, u.compareSegments} {
+	for _, step := range []func() error{unfit, u.compareClocks, u.compareRest, u.compareTrees, u.doubtProcFiles, u.compareProcesses, u.compareFiles, u.compareSegments, u.planLocks} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -195,7 +195,7 @@ func (u *Update) Apply(ctx context.Context, images string, hooks Hooks) error {
 	sleepers.Go(u.completeSleepers)
 	for _, step := range []func() error{
 		give(orderImages, images), u.holdFiles, hooks.Files, u.endAll, u.openMapped, u.growAll, u.checkTree, u.completeSegments, u.changeTables,
-		sleepers.Wait, u.announce, hooks.Restored, give(orderResume, ""), u.finish, u.setRegisters,
+		u.takeLocks, sleepers.Wait, u.announce, hooks.Restored, give(orderResume, ""), u.finish, u.setRegisters,
 	} {
 		if err := step(); err != nil {
 			return errors.Join(ctx.Err(), err)

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"strings"
 
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/regfile"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
@@ -89,7 +92,40 @@ func (s *Set) callWitnesses() error {
 			return err
 		}
 	}
-	return nil
+	sent, err := s.early.inFlight()
+	for _, id := range sent {
+		if f := s.early.withPath(id); f != nil && s.early.remaps[f.GetId()] == nil && err == nil {
+			err = s.held.add(fmt.Sprint("sent ", id), describe(f), id, func() (func() (string, error), error) { return s.inodeAt(f.Reg) })
+		}
+	}
+	return err
+}
+
+// withPath returns the entry that has the path of a file; nil if it has none.
+func (d *dump) withPath(id uint32) *fdinfo.FileEntry {
+	f := d.files[id]
+	if f.GetFifo() != nil {
+		f = d.files[f.Fifo.GetRegfId()]
+	}
+	if f.GetReg() == nil {
+		return nil
+	}
+	return f
+}
+
+// inodeAt is the witness of a file that no twin has a descriptor of. Its number is no other's while it is open.
+func (s *Set) inodeAt(f *regfile.RegFileEntry) (look func() (string, error), err error) {
+	root, err := s.rootFor(f.GetMntId(), f.GetName())
+	return func() (string, error) {
+		fd, err := carry.OpenInRoot(root, f.GetName(), unix.O_PATH|unix.O_NOFOLLOW)
+		if err != nil {
+			return "", err
+		}
+		defer unix.Close(fd)
+		var st unix.Stat_t
+		err = unix.Fstat(fd, &st)
+		return fmt.Sprint(st.Dev, st.Ino), err
+	}, err
 }
 
 func (s *Set) callWitnessesOf(t *twin) (err error) {
@@ -99,14 +135,12 @@ func (s *Set) callWitnessesOf(t *twin) (err error) {
 		}
 	}
 	named := func(id uint32, private bool, link func() (string, error)) {
-		f := s.early.files[id]
-		if f.GetFifo() != nil {
-			f = s.early.files[f.Fifo.GetRegfId()]
-		}
-		if f.GetReg() == nil {
+		f := s.early.withPath(id)
+		if f == nil {
 			return
 		}
-		add(fmt.Sprint(f.Reg.GetMntId(), private, f.Reg.GetName()), describe(f), id, func() (func() (string, error), error) {
+		gone := s.early.remaps[f.GetId()] // another file may have its name
+		add(fmt.Sprint(f.Reg.GetMntId(), gone != nil, gone.GetRemapId(), private, f.Reg.GetName()), describe(f), id, func() (func() (string, error), error) {
 			path, err := link()
 			return nameOf(path, private), err
 		})
@@ -167,7 +201,26 @@ func (s *Set) askWitnesses() (map[uint32]error, error) {
 			stale[id] = err
 		}
 	}
+	s.doubtWatches(stale)
 	return stale, nil
+}
+
+// doubtWatches adds the inotify instances that watch a stale file. Such a watch lasts, and looks the same, while a twin has the file open.
+func (s *Set) doubtWatches(stale map[uint32]error) {
+	if len(stale) == 0 {
+		return
+	}
+	byName := map[string]error{}
+	for id, why := range stale {
+		byName[s.early.files[id].GetReg().GetName()] = why
+	}
+	for id, f := range s.early.files {
+		for _, w := range f.GetIfy().GetWd() {
+			if why := byName[path.Join("/", w.GetFHandle().GetPath())]; why != nil {
+				stale[id] = why
+			}
+		}
+	}
 }
 
 // LetGo has the twins close the files that the copy has removed or replaced, so that others can get their inode numbers.

@@ -16,7 +16,7 @@ import (
 )
 
 // Locks is the unit for file locks and leases. CRIU takes POSIX locks and then closes the descriptors with which it has mapped
-// files, which releases the locks on those files. Twins get all their locks from the unit.
+// files, which releases the locks on those files.
 type Locks struct{ Held []lock }
 
 type lock struct {
@@ -134,17 +134,24 @@ func (u *Locks) Restore(g *carry.Guest, stage carry.Stage) error {
 }
 
 func (l lock) take(t *inject.Task) error {
-	request, whole := unix.Flock_t{Type: unix.F_RDLCK, Start: l.Start, Len: l.Len}, unix.LOCK_SH
+	request := unix.Flock_t{Type: unix.F_RDLCK, Start: l.Start, Len: l.Len}
 	if l.Mode == "WRITE" {
-		request.Type, whole = unix.F_WRLCK, unix.LOCK_EX
+		request.Type = unix.F_WRLCK
 	}
-	switch l.Kind {
-	case "FLOCK":
-		return t.Do(unix.SYS_FLOCK, l.Ref.FD, whole|unix.LOCK_NB)
-	case "OFDLCK":
-		return t.Do(unix.SYS_FCNTL, l.Ref.FD, unix.F_OFD_SETLK, inject.Bytes(&request))
+	return TakeLock(t, l.Ref.FD, l.Kind, request)
+}
+
+// TakeLock has a task take one of the kind POSIX, OFDLCK or FLOCK. It does not wait.
+func TakeLock(t *inject.Task, fd int, kind string, request unix.Flock_t) error {
+	switch {
+	case kind == "FLOCK" && request.Type == unix.F_WRLCK:
+		return t.Do(unix.SYS_FLOCK, fd, unix.LOCK_EX|unix.LOCK_NB)
+	case kind == "FLOCK":
+		return t.Do(unix.SYS_FLOCK, fd, unix.LOCK_SH|unix.LOCK_NB)
+	case kind == "OFDLCK":
+		return t.Do(unix.SYS_FCNTL, fd, unix.F_OFD_SETLK, inject.Bytes(&request))
 	}
-	return t.Do(unix.SYS_FCNTL, l.Ref.FD, unix.F_SETLK, inject.Bytes(&request))
+	return t.Do(unix.SYS_FCNTL, fd, unix.F_SETLK, inject.Bytes(&request))
 }
 
 // Inventory implements [carry.Lister].

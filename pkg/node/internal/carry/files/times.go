@@ -84,6 +84,9 @@ func (u *Times) Save(g *carry.Guest) error {
 	return nil
 }
 
+// Tidy implements [carry.Tidier].
+func (u *Times) Tidy(g *carry.Guest) error { return u.Restore(g, carry.Held) }
+
 // Restore implements [carry.Restorer].
 func (u *Times) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Held {

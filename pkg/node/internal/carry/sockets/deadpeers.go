@@ -67,7 +67,7 @@ func (u *DeadPeers) Save(g *carry.Guest) error {
 	})
 }
 
-// Since implements [carry.Follower]. An old client loses its peer when the twins close that.
+// Since implements [carry.Follower].
 func (u *DeadPeers) Since(early carry.Unit, made func(carry.Ref) bool) error {
 	for _, c := range early.(*DeadPeers).Clients {
 		if !slices.Contains(u.Clients, c) {
