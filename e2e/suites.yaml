@@ -292,7 +292,7 @@ suites:
     minutes: 4
     load: waits
     packages: [./e2e/fidelity]
-    tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget]
+    tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestTwinsAreGivenUp, TestTwinsPayForTheirMemory, TestTwinsThatHaveSpoiledTheCopy, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget]
     env: [VZCLUSTER_STANDBY=1]
     needs: [failpoints]
     guards: [pkg/node/internal/twins, third_party/criu/patches]
@@ -660,6 +660,36 @@ suites:
     args: [-moves, "100"]
     needs: [lab, debian-13-outside]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: twins-python
+    groups: [outside]
+    minutes: 25
+    load: alone
+    packages: [./e2e/outside]
+    again: true
+    tests: [TestCPython]
+    args: [-standby, -moves, "30"]
+    needs: [lab, debian-13-outside]
+    guards: [pkg/node/internal/twins]
+  - name: twins-stress
+    groups: [outside]
+    minutes: 25
+    load: alone
+    packages: [./e2e/outside]
+    again: true
+    tests: [TestStressNG]
+    args: [-standby, -moves, "30"]
+    needs: [lab, debian-13-outside]
+    guards: [pkg/node/internal/twins]
+  - name: twins-postgres
+    groups: [outside]
+    minutes: 20
+    load: alone
+    packages: [./e2e/outside]
+    again: true
+    tests: [TestPostgreSQL]
+    args: [-standby, -moves, "20"]
+    needs: [lab, debian-13-outside]
+    guards: [pkg/node/internal/twins]
   - name: churn
     minutes: 28
     load: computes
@@ -820,6 +850,15 @@ suites:
     args: [-vm]
     needs: [vm-12, debian-12-systemd]
     guards: [pkg/master/internal/control/maintenance]
+  - name: vm-twins
+    groups: [vm]
+    minutes: 12
+    load: alone # twins are given up after 25 s
+    packages: [./e2e/vm]
+    tests: [TestTwins]
+    args: [-vm]
+    needs: [vm-12, debian-12-systemd]
+    guards: [pkg/node/internal/twins, pkg/node/internal/ahead, internal/kernel]
   - name: vm-unlike
     groups: [vm]
     minutes: 12
