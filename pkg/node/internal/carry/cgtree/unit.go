@@ -24,16 +24,15 @@ import (
 type Unit struct {
 	Tree Tree // nil: nothing was delegated
 
-	early   Tree // that of twins; nil: there are none
-	locate  Locate
-	endWarm func() // of keepWarm
+	early  Tree // that of twins; nil: there are none
+	locate Locate
 }
 
 // Locate returns a container's v2 cgroup on this node, and whether the container was started with it delegated.
 type Locate func(cluster.Container) (dir string, delegated bool)
 
 // NewUnit returns a unit for one migration.
-func NewUnit(locate Locate) *Unit { return &Unit{locate: locate, endWarm: func() {}} }
+func NewUnit(locate Locate) *Unit { return &Unit{locate: locate} }
 
 // Name implements [carry.Unit].
 func (*Unit) Name() string { return "cgroups" }
@@ -115,13 +114,15 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	if dir == "" {
 		return errors.New("this node has no cgroup v2 hierarchy")
 	}
+	type warming struct{} // twins have one unit for their restore, and one for their update
+	endWarm, _ := carry.Keep(g, warming{}, func() (*func(), error) { return new(func() {}), nil })
+	(*endWarm)()
 	switch stage {
 	case carry.Restored:
-		u.endWarm = keepWarm(u.Tree.Leaf(dir), g.Init)
-		g.Defer(u.endWarm)
+		*endWarm = keepWarm(u.Tree.Leaf(dir), g.Init)
+		g.Defer(*endWarm)
 		return nil
 	case carry.Held:
-		u.endWarm()
 		return u.Tree.Populate(dir)
 	}
 	first, last := int(g.Container.IDBase), int(g.Container.IDBase)+cluster.IDRange-1
