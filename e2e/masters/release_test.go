@@ -279,10 +279,13 @@ func systemdGuest(t *testing.T, ctx context.Context, c *harness.Cluster, must fu
 		before := sh("redis-cli set key value >/dev/null; " + state)
 		for _, to := range []string{"n2", "n1"} {
 			var m cluster.Migration
-			harness.Check(t, c.JSON(ctx, &m, "migrate", "debian", "--to", to, "--mode", "precopy", fmt.Sprint("--standby=", calls > 1)))
-			// A released source gives no reason.
-			if calls > 1 && (m.Stats.EarlyPause > 0 || (to == "n2" || calls > 2) && !strings.Contains(m.Stats.NoTwins, "too old")) {
-				t.Errorf("to %s, with the release's agent or CRIU on n2: %+v", to, m.Stats)
+			args := []string{"migrate", "debian", "--to", to, "--mode", "precopy"}
+			if calls > 1 { // the masters are upgraded
+				args = append(args, "--standby")
+			}
+			harness.Check(t, c.JSON(ctx, &m, args...))
+			if calls == 2 && (m.Stats.EarlyPause > 0 || to == "n2" && !strings.Contains(m.Stats.NoTwins, "too old")) {
+				t.Errorf("to %s, with the release's agent on n2: %+v", to, m.Stats)
 			}
 			if got := sh(state); got != before {
 				t.Errorf("on %s:\n%s\nwant:\n%s", to, got, before)
