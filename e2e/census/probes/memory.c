@@ -242,5 +242,13 @@ REFUSED(huge_mapping, "mapping", "MAP_HUGETLB") { NEEDS(mmap(NULL, 2 << 20, RW, 
 DENIED(poison) { CHECK(madvise((void *)PAGE, PAGE, MADV_HWPOISON) == -1 && (errno == EPERM || errno == EINVAL)); }
 
 REFUSED(secret_memory, "descriptor", "memfd_secret") { NEEDS(syscall(SYS_memfd_secret, 0)); }
+REFUSED(mapping_after_a_seal, "mapping", "sealed against writing")
+{
+	int fd = SYS(memfd_create("sealed", MFD_ALLOW_SEALING));
+
+	SYS(ftruncate(fd, PAGE)), SYS(fcntl(fd, F_ADD_SEALS, F_SEAL_FUTURE_WRITE));
+	SYS(mmap(NULL, PAGE, PROT_READ, MAP_SHARED, fd, 0));
+}
+
 REFUSED(huge_memfd, "descriptor", "huge pages") { NEEDS(memfd_create("huge", MFD_HUGETLB)); }
 REFUSED(shadow_stack, "mapping", "shadow stack") { NEEDS(syscall(453, 0, PAGE, 0)); }

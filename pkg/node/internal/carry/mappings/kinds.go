@@ -98,7 +98,11 @@ func (s *survey) check(m proc.Mapping) {
 		return
 	}
 	s.checkBacking(m)
-	for flag := range strings.FieldsSeq(proc.Field(m.Details, "VmFlags")) {
+	flags := strings.Fields(proc.Field(m.Details, "VmFlags"))
+	if strings.HasPrefix(m.Path, "/memfd:") && slices.Contains(flags, "sh") && !slices.Contains(flags, "mw") { // CRIU seals it after it has mapped it
+		s.refuse("has mapped a memfd that is sealed against writing through a writable descriptor")
+	}
+	for _, flag := range flags {
 		switch {
 		case flag == "lo" && m.Path == "[stack]" && !s.settings:
 			s.needsCRIU("has called mlockall")
