@@ -156,8 +156,7 @@ func (s *Source) count(sent rootcopy.Sent) {
 func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 	for {
 		err := s.arm(ctx, a)
-		ended := errors.Is(err, rootcopy.ErrBroken) || errors.As(err, new(*rootcopy.RefusedError))
-		if ended && s.twins.stand > 0 && ctx.Err() == nil { // they may have been in a file's way
+		if endsTransfer(err) && s.twins.stand > 0 && ctx.Err() == nil { // they may have been in a file's way
 			s.twins.stand, s.twins.why = 0, err.Error()
 			s.out.Disconnect()
 			continue
@@ -166,7 +165,7 @@ func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 			return err
 		}
 		if err := s.freezeAndVote(ctx, a); !errors.Is(err, errResumed) {
-			return err
+			return s.blameTwins(err)
 		}
 		if err := s.awaitTwins(ctx); err != nil {
 			return err

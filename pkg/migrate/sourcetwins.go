@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/internal/twinning"
+	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -124,6 +127,21 @@ func (s *Source) nameTwins(refusal error) error {
 	}
 	s.stats.NoTwins = s.twins.why
 	return fmt.Errorf("%w; it has no twins: %s", refusal, why)
+}
+
+// endsTransfer tells whether an error is the end of the connection, or the target's refusal.
+func endsTransfer(err error) bool {
+	return errors.Is(err, rootcopy.ErrBroken) || errors.As(err, new(*rootcopy.RefusedError))
+}
+
+// blameTwins adds the remedy to an error under the freeze that comes from a program that twins run, or from the room that they take.
+func (s *Source) blameTwins(err error) error {
+	says := func(cause syscall.Errno) bool { return strings.Contains(err.Error(), cause.Error()) } // only the target's text arrives
+	if s.twins.stand == 0 || !endsTransfer(err) || !says(syscall.ETXTBSY) && !says(syscall.ENOSPC) {
+		return err
+	}
+	s.stats.NoTwins = err.Error()
+	return fmt.Errorf("%w; the twins were in a file's way: try again, or migrate with --standby=false", err)
 }
 
 // nextDump tells what the coming freeze is for.

@@ -72,10 +72,9 @@ func (r *receiving) forTwins(frame *vzpb.TransferManifest, m *Manifest, arrived 
 		if err := failpoint.Do(r.ctx, stepCompare, func() error { return r.compare(keeper) }); err != nil {
 			fit.Why = err.Error()
 		}
-		if err := r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Fit{Fit: fit}}); err != nil || fit.Why == "" {
-			return true, err
-		}
-		if err := cmp.Or(sealing.Wait(), t.memory.unseal()); err != nil {
+		if err := r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Fit{Fit: fit}}); err == nil && fit.Why == "" {
+			return true, nil
+		} else if err = cmp.Or(sealing.Wait(), t.memory.unseal(), err); err != nil { // another stream may follow
 			return false, err
 		}
 	}
@@ -125,10 +124,12 @@ func (t *Target) discardTwins(ctx context.Context) error {
 	if stand, stale := t.twins.stand.Swap(false), t.twins.stale.Swap(false); !ok || !stand && !stale {
 		return nil
 	}
-	if err := keeper.DiscardTwins(t.attempt); err != nil {
-		return err
+	err := keeper.DiscardTwins(t.attempt)
+	if err == nil {
+		err = t.prepareAgain(ctx)
 	}
-	return t.prepareAgain(ctx)
+	t.twins.stale.Store(err != nil)
+	return err
 }
 
 // dropImages is for a dump that will not be restored. The engine may have begun with it.
@@ -187,14 +188,10 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 	begun := fileClock()
 	made, failed := failpoint.Get(limit, stepTwins, func() (int, error) { return keeper.MakeTwins(limit, t.attempt, t.images(), store, taken) })
 	if failed != nil {
-		if err := keeper.DiscardTwins(t.attempt); err != nil { // nobody may read the store any more
+		t.twins.stale.Store(true) // for the next stream, if this one has ended
+		if err := t.afterFailedTwins(r.ctx, keeper, begun, failed); err != nil {
+			t.fail(err) // whatever has become of the stream
 			return nil, err
-		}
-		for _, tree := range t.twins.trees { // a restore makes deleted files for a moment, and binds sockets anew
-			if err := untouched(r.ctx, tree, begun); err != nil {
-				t.set(func(s *Status) { s.Stats = &cluster.MigrationStats{NoTwins: failed.Error()} })
-				return nil, fmt.Errorf("twins could not be made (%w), and their restore has spoiled the copy: %w; migrate with --standby=false", failed, err)
-			}
 		}
 	}
 	if err := errors.Join(t.memory.unseal(), r.expectImages()); err != nil {
@@ -203,10 +200,26 @@ func (r *receiving) standBy(keeper twinKeeper, taken time.Time) (*vzpb.TransferT
 	if t.twins.stand.Store(failed == nil); failed != nil {
 		t.log.Info("no twins are made", "why", failed)
 		answer.Why = failed.Error()
-		return answer, t.prepareAgain(r.ctx)
+		return answer, t.discardTwins(r.ctx)
 	}
 	answer.Processes, t.twins.count = uint32(made), made
 	return answer, nil
+}
+
+// afterFailedTwins ends their restore, and makes sure that it has left the copy alone. A restore makes deleted files for a moment, and binds sockets anew.
+func (t *Target) afterFailedTwins(ctx context.Context, keeper twinKeeper, begun time.Time, failed error) error {
+	if err := keeper.DiscardTwins(t.attempt); err != nil { // nobody may read the store any more
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), twinning.Limit)
+	defer cancel()
+	for _, tree := range t.twins.trees {
+		if err := untouched(ctx, tree, begun); err != nil {
+			t.set(func(s *Status) { s.Stats = &cluster.MigrationStats{NoTwins: failed.Error()} })
+			return fmt.Errorf("twins could not be made (%w), and their restore may have spoiled the copy: %w; migrate with --standby=false", failed, err)
+		}
+	}
+	return nil
 }
 
 // restoreOrUpdate leaves the processes of the last dump held.
