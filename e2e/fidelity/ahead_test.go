@@ -82,7 +82,10 @@ func (g *guest) migrateAt(node string, at failpoint.Point, action string, meanwh
 		ended <- r
 	}()
 	harness.Await(g.t, g.t.Context(), string(at), func() error {
-		if !trap.Reached() {
+		if over := len(ended) > 0; !trap.Reached() {
+			if over {
+				g.t.Fatalf("the migration has ended before %s: %+v", at, <-ended)
+			}
 			return fmt.Errorf("%s has not come there", g.name)
 		}
 		return nil

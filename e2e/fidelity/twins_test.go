@@ -87,6 +87,7 @@ func TestTwinsAreMadeAnew(t *testing.T) {
 	for fixture, want := range map[string]string{
 		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_directory": "no regular file", "orphan": "in another session",
 		"renamed_program": "reg_file_entry.name has changed", "many_removals": "6000 changes", "small_files": "800 new pages",
+		"fifo_without_readers": "lost its readers", "renamed_mapped_lock": "mapped-locks", "unlocked_mapping": "would lock", "continued_child": "task_core_entry has changed",
 		"dead_peer": "unix_sk_entry.peer has changed",
 	} {
 		t.Run(fixture, func(t *testing.T) {
@@ -105,7 +106,8 @@ func TestTwinsAreGivenUp(t *testing.T) {
 		args []string
 	}{
 		"rewritten_program": {"text file busy", nil}, "one_shot_watch": {"one-shot", nil}, "full_disk": {"no space left", image},
-		"socket_in_an_image": {"inode number", image}, "sent_from_a_bind_mount": {"in flight", nil},
+		"socket_in_an_image": {"inode number", image}, "sent_connection": {"in flight", nil},
+		"signal_over_the_limit": {"pending signals", nil}, "sent_from_a_bind_mount": {"in flight", nil},
 	} {
 		t.Run(fixture, func(t *testing.T) {
 			if m := newTwinned(t, []string{"unfit_" + fixture}, want.args...).changeAfterTheEarlyDump(); m.Stats.Twins > 0 || !strings.Contains(m.Stats.NoTwins, want.why) {
@@ -162,6 +164,10 @@ func TestFaultsOfTwins(t *testing.T) {
 		_, err := c.Lab.Exec(t.Context(), node, "sh", "-c", "cat /run/vzcluster/criu/*.dst/criu.pid | { read pid _; kill -9 $pid; }")
 		harness.Check(t, err)
 	}
+	cut := func(node string) {
+		_, err := c.Lab.Exec(t.Context(), node, "sh", "-c", "ss -K -t sport = :7710 >/dev/null; sleep 0.3") // until both have noticed
+		harness.Check(t, err)
+	}
 	type fault struct {
 		at     failpoint.Point
 		action string
@@ -173,6 +179,7 @@ func TestFaultsOfTwins(t *testing.T) {
 		{twinsMake.Before(), failpoint.Fail, nothing, true}, {twinsMake.After(), failpoint.Fail, nothing, true}, {twinsCompare.After(), failpoint.Fail, nothing, true},
 		{twinsUpdate.Before(), failpoint.Fail, nothing, true}, {twinsUpdate.After(), failpoint.Fail, nothing, true},
 		{twinsMake.After(), failpoint.Hold, killCRIU, true}, {twinsUpdate.Before(), failpoint.Hold, killCRIU, true},
+		{twinsMake.Before(), failpoint.Hold, cut, true}, {twinsMake.After(), failpoint.Hold, cut, true},
 		{twinsResume.Before(), failpoint.Fail, nothing, false}, {twinsResume.After(), failpoint.Fail, nothing, false}, {twinsFit.After(), failpoint.Fail, nothing, false},
 	}
 	for _, at := range []failpoint.Point{twinsResume.Before(), twinsResume.After(), twinsFit.After(), twinsMake.After(), twinsCompare.After(), twinsUpdate.After()} {

@@ -6,6 +6,7 @@
 #include <sys/file.h>
 #include <sys/inotify.h>
 #include <sys/signalfd.h>
+#include <sys/xattr.h>
 
 FIXTURE(fits_new_files)
 {
@@ -391,15 +392,74 @@ FIXTURE(unfit_socket_in_an_image)
 	last();
 }
 
-FIXTURE(unfit_sent_from_a_bind_mount)
+static void send_away(int fd)
 {
-	int pair[2], fd = file("/gate/f", 1, 'f');
+	int pair[2];
 	union { struct cmsghdr header; char room[CMSG_SPACE(sizeof fd)]; } control = { { CMSG_LEN(sizeof fd), SOL_SOCKET, SCM_RIGHTS } };
 	struct msghdr message = { .msg_iov = &(struct iovec){ "x", 1 }, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control };
 
 	memcpy(CMSG_DATA(&control.header), &fd, sizeof fd);
-	SYS(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair) | flock(fd, LOCK_SH));
+	SYS(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair));
 	SYS(sendmsg(pair[0], &message, 0)), SYS(close(fd));
+}
+
+FIXTURE(unfit_sent_from_a_bind_mount)
+{
+	int fd = file("/gate/f", 1, 'f');
+
+	SYS(flock(fd, LOCK_SH)), send_away(fd);
+	early();
+	last();
+}
+
+FIXTURE(unfit_fifo_without_readers)
+{
+	int reader, writer;
+
+	SYS(mkfifo("jobs", 0600));
+	reader = SYS(open("jobs", O_RDONLY | O_NONBLOCK)), writer = SYS(open("jobs", O_WRONLY));
+	put(writer, "one");
+	early();
+	CHECK(got(reader, "one") && !close(reader));
+	last();
+	reader = SYS(open("jobs", O_RDONLY));
+	put(writer, "two");
+	CHECK(got(reader, "two"));
+}
+
+FIXTURE(unfit_renamed_mapped_lock)
+{
+	int fd = file("m", 1, 'm');
+
+	SYS(flock(fd, LOCK_EX)), map(1, MAP_SHARED, fd, 0), SYS(close(fd));
+	early();
+	SYS(rename("m", "n"));
+	last();
+	CHECK(flock(SYS(open("n", O_RDWR)), LOCK_EX | LOCK_NB) == -1);
+}
+
+/* One stays bound. */
+FIXTURE(fits_sockets_with_an_acl)
+{
+	static const char acl[] = "\2\0\0\0" "\1\0\6\0\377\377\377\377" "\4\0\0\0\377\377\377\377" "\20\0\6\0\377\377\377\377" "\40\0\0\0\377\377\377\377";
+	const char *name = "system.posix_acl_access";
+	int closed = bound(SOCK_STREAM, "/cases/fits_sockets_with_an_acl/closed", 0);
+
+	bound(SOCK_STREAM, "/cases/fits_sockets_with_an_acl/open", 0);
+	SYS(setxattr("closed", name, acl, sizeof acl - 1, 0) | setxattr("open", name, acl, sizeof acl - 1, 0));
+	sleep(3); /* see fits_times_of_directories */
+	early();
+	SYS(close(closed));
+	last();
+	CHECK(getxattr("closed", name, NULL, 0) == sizeof acl - 1 && getxattr("open", name, NULL, 0) == sizeof acl - 1);
+}
+
+FIXTURE(unfit_sent_connection)
+{
+	int listener = bound(SOCK_STREAM, "127.0.0.1", 0);
+
+	connected(SOCK_STREAM, "127.0.0.1", port_of(listener));
+	send_away(dup(accepted(listener)));
 	early();
 	last();
 }

@@ -6,6 +6,7 @@
 #include <sys/auxv.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/rseq.h>
 
 static volatile int caught[NSIG];
 
@@ -266,4 +267,71 @@ FIXTURE(unfit_renamed_program)
 	SYS(rename("copy", "copy.old"));
 	last();
 	CHECK(read(maps, &c, 1) == 1);
+}
+
+/* The mapping with the parent's area for restartable sequences changes, and then it forks. */
+FIXTURE(fits_rseq_of_a_child)
+{
+	char *area = (char *)__builtin_thread_pointer() + __rseq_offset;
+	int go[2], status;
+
+	SYS(pipe(go));
+	early();
+	SYS(madvise((void *)((long)area & -PAGE), PAGE, MADV_DONTDUMP));
+	if (!SYS(fork()))
+		_exit(!got(go[0], ".") || syscall(SYS_rseq, area, 32, 0, RSEQ_SIG) != -1 || errno != EBUSY);
+	last();
+	put(go[1], ".");
+	CHECK(wait(&status) > 0 && status == 0 && syscall(SYS_rseq, area, 32, 0, RSEQ_SIG) == -1 && errno == EBUSY);
+}
+
+static void stop_and_continue(pid_t pid)
+{
+	SYS(kill(pid, SIGSTOP)), SYS(waitpid(pid, NULL, WUNTRACED)), SYS(kill(pid, SIGCONT));
+}
+
+/* A process and its new child have both continued, and neither's parent has heard of it. */
+FIXTURE(unfit_continued_child)
+{
+	int go[2], back[2], status;
+	pid_t child;
+
+	SYS(pipe(go) | pipe(back));
+	if (!(child = SYS(fork()))) {
+		CHECK(got(go[0], "."));
+		stop_and_continue(child = CHILD());
+		put(back[1], ".");
+		CHECK(got(go[0], "."));
+		_exit(waitpid(child, NULL, WCONTINUED | WNOHANG) != child);
+	}
+	stop_and_continue(child);
+	early();
+	put(go[1], ".");
+	CHECK(got(back[0], "."));
+	last();
+	put(go[1], ".");
+	CHECK(waitpid(child, &status, 0) == child && status == 0);
+}
+
+FIXTURE(unfit_signal_over_the_limit)
+{
+	siginfo_t info;
+	sigset_t set;
+
+	sigemptyset(&set), sigaddset(&set, SIGUSR1), sigprocmask(SIG_BLOCK, &set, NULL);
+	early();
+	SYS(sigqueue(getpid(), SIGUSR1, (union sigval){ 42 })), SYS(setrlimit(RLIMIT_SIGPENDING, &(struct rlimit){}));
+	last();
+	CHECK(sigtimedwait(&set, &info, &(struct timespec){}) == SIGUSR1 && info.si_value.sival_int == 42);
+}
+
+FIXTURE(unfit_unlocked_mapping)
+{
+	char *at;
+
+	SYS(mlockall(MCL_FUTURE));
+	early();
+	SYS(munlock(at = (char *)SYS(mmap((void *)0x10000000, PAGE, RW, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)), PAGE));
+	last();
+	SYS(madvise(at, PAGE, MADV_DONTNEED));
 }

@@ -17,6 +17,12 @@ type Follower interface {
 	Since(early Unit, made func(Ref) bool) error
 }
 
+// Mapper is a unit whose state belongs to mappings. One that an update makes anew lacks it.
+type Mapper interface {
+	// AnyMapping tells whether one of them matches.
+	AnyMapping(match func(pid int, start, end uint64) bool) bool
+}
+
 // Tidier is a late unit that undoes what a restore does to the files. The last dump may no longer name those that the twins' restore has changed.
 type Tidier interface{ Tidy(*Guest) error }
 
@@ -116,8 +122,8 @@ func (t *Target) LoadLast(images string, fresh []Unit) error {
 	return t.twins.last.Load(images)
 }
 
-// Compare tells why the twins cannot get that state. See [Follower] for made.
-func (t *Target) Compare(made func(Ref) bool) error {
+// Compare tells why the twins cannot get that state. See [Follower] for made, and [Mapper] for remapped.
+func (t *Target) Compare(made func(Ref) bool, remapped func(pid int, start, end uint64) bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.twins.last
@@ -130,6 +136,8 @@ func (t *Target) Compare(made func(Ref) bool) error {
 			err = f.Since(t.twins.early[i], made)
 		} else if _, restores := u.(Restorer); restores && !t.twins.late(u) && (!reflect.DeepEqual(u, t.twins.early[i]) || names(reflect.ValueOf(u), made)) {
 			err = errors.New("it has changed")
+		} else if m, maps := u.(Mapper); maps && m.AnyMapping(remapped) {
+			err = errors.New("a mapping has changed")
 		}
 		if err != nil {
 			return fmt.Errorf("the state of the kind %q: %w", u.Name(), err)

@@ -139,7 +139,7 @@ func (t *Restorer) CompareTwins(dir string) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := t.carry.Compare(update.Makes); err != nil {
+	if err := t.carry.Compare(update.Makes, update.Remaps); err != nil {
 		return err
 	}
 	s.update = update

@@ -144,6 +144,9 @@ func (u *Update) compareMemory(c *change) (err error) {
 	if c.areas.gone, err = unmapped(was.mm.Vmas, stays); err == nil && (c.fresh() || len(c.areas.gone) > 0) && hasMemorySettings(now) {
 		err = errors.New("its mappings have changed, and some are sealed, named, or have a policy")
 	}
+	if err == nil && len(c.areas.calls) > 0 && changesMappings(now) {
+		err = errors.New("its mappings have changed, and the kernel would lock or merge new ones, or make them executable")
+	}
 	if c.fresh() || bounds(was.mm) != bounds(now.mm) || !slices.Equal(was.mm.MmSavedAuxv, now.mm.MmSavedAuxv) {
 		c.settings = append(c.settings, func(t *inject.Task) error { return setBounds(t, now.mm) })
 	}
@@ -160,6 +163,15 @@ func hasMemorySettings(p *process) bool {
 	future, _ := criuimg.TakeNumber(settings, lockFuture)
 	allocated, _ := criuimg.TakeNumber(settings, keys)
 	return future|allocated&^1 != 0 || len(criuimg.TakeMessage(settings, areas).ProtoReflect().GetUnknown()) > 0
+}
+
+// changesMappings tells whether a process has a setting under which mmap or mprotect give more than is asked for.
+func changesMappings(p *process) bool {
+	const lockFuture, mergeAny, readImpliesExec = 1, 4, 0x400000 // the first two are fields of vz_memory_entry
+	settings := criuimg.TakeMessage(proto.CloneOf(p.threads[0].core.Tc), fieldMemory)
+	future, _ := criuimg.TakeNumber(settings, lockFuture)
+	merges, _ := criuimg.TakeNumber(settings, mergeAny)
+	return future|merges != 0 || p.threads[0].core.Tc.GetPersonality()&readImpliesExec != 0
 }
 
 // count is how many pages of a set are in an area.
@@ -181,8 +193,6 @@ func (u *Update) planArea(c *change, a *area) error {
 	case len(a.ProtoReflect().GetUnknown()) > 0:
 		return errors.New("it is of an unknown kind")
 	case status == areaPrivateAnonymous && flags == unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_LOCKED:
-	case status == areaSharedFile && u.mappedBefore(c.pid(), a):
-		return errors.New("it was mapped there before, and may keep a lock")
 	case status&^areaHeap == areaPrivateFile && flags == unix.MAP_PRIVATE, status == areaSharedFile && flags == unix.MAP_SHARED:
 		file = &opening{uint32(a.GetShmid()), int(a.GetFdflags())}
 		if err := u.planMapped(file.id, file.flags); err != nil {
@@ -206,14 +216,10 @@ func (u *Update) planArea(c *change, a *area) error {
 	return nil
 }
 
-// mappedBefore tells whether a twin was made with a shared mapping of a file of the same name in that place.
-func (u *Update) mappedBefore(pid int, a *area) bool {
-	t := u.twins[pid]
-	if t == nil || t.areaAt(a.GetStart()).GetStatus()&areaSharedFile == 0 {
-		return false
-	}
-	was, now := u.early.files[uint32(t.areaAt(a.GetStart()).GetShmid())], u.last.files[uint32(a.GetShmid())]
-	return was.GetReg().GetName() == now.GetReg().GetName() && was.GetMemfd().GetInodeId() == now.GetMemfd().GetInodeId()
+// Remaps tells whether the update makes any of a process's mappings between two addresses anew.
+func (u *Update) Remaps(pid int, start, end uint64) bool {
+	c := u.byPID[pid]
+	return c == nil || c.fresh() || c.was.areaAt(start) == nil || slices.ContainsFunc(c.areas.gone, func(s span) bool { return s.start < end && start < s.end })
 }
 
 // compareRings leaves a twin its rings for asynchronous I/O. All that are empty are alike.
@@ -300,7 +306,9 @@ func (u *Update) changeMemory(c *change) error {
 	if err == nil {
 		err = u.completePages(c)
 	}
-	do(c.areas.protect...)
+	if do(c.areas.protect...); err == nil && c.registersAnew(c.pid()) { // before it forks
+		err = main.register(c.now.threads[0].core.ThreadCore.RseqEntry, true)
+	}
 	return err
 }
 

@@ -37,7 +37,8 @@ const (
 	fieldRobustLast     protowire.Number = 1004
 	fieldCPUTimers      protowire.Number = 1000 // of thread_core_entry, and the next
 	fieldThreadSettings protowire.Number = 1001
-	fieldMemory         protowire.Number = 1000 // of task_core_entry, and the next two
+	fieldMemory         protowire.Number = 1000 // of task_core_entry, and the next three
+	fieldContinued      protowire.Number = 1001 // up to the next are those for stops that a parent is yet to hear of
 	fieldZombieUIDs     protowire.Number = 1005
 	fieldZombieGIDs     protowire.Number = 1006
 	fieldNetlinkType    protowire.Number = 1000 // of netlink_sk_entry
@@ -73,8 +74,12 @@ func (d *dump) unfit(mounts mountTables) error {
 		}
 	}
 	sent, err := d.inFlight()
-	if err != nil || slices.ContainsFunc(sent, func(id uint32) bool { return d.onBind(mounts, id) }) {
-		return cmp.Or(err, errors.New("a file in a bind mount is in flight"))
+	if err != nil || slices.ContainsFunc(sent, func(id uint32) bool { return d.withheld(mounts, id) }) {
+		return cmp.Or(err, errors.New("a connection, or a file in a bind mount, is in flight"))
+	}
+	signals := uint64(0)
+	for _, p := range d.processes {
+		signals += p.pending()
 	}
 	type object struct{ kind, id uint32 }
 	used := map[object]bool{}
@@ -88,6 +93,9 @@ func (d *dump) unfit(mounts mountTables) error {
 				return fmt.Errorf("%s shares its memory, descriptors or directories with another", p.name())
 			}
 			used[object{uint32(kind), id}] = true
+		}
+		if limits := p.threads[0].core.Tc.GetRlimits().GetRlimits(); p.pending() > 0 && len(limits) > unix.RLIMIT_SIGPENDING && limits[unix.RLIMIT_SIGPENDING].GetCur() < signals {
+			return fmt.Errorf("%s may not queue its pending signals", p.name())
 		}
 		if why := p.unfit(mounts); why != "" {
 			return fmt.Errorf("%s %s", p.name(), why)
@@ -128,8 +136,10 @@ func isConnection(f *fdinfo.FileEntry) bool {
 }
 
 // withheld tells whether a file of the early dump is one that twins get only at the end.
-func (s *Set) withheld(id uint32) bool {
-	return isConnection(s.early.files[id]) || s.early.onBind(s.mounts, id)
+func (s *Set) withheld(id uint32) bool { return s.early.withheld(s.mounts, id) }
+
+func (d *dump) withheld(mounts mountTables, id uint32) bool {
+	return isConnection(d.files[id]) || d.onBind(mounts, id)
 }
 
 func (s *Set) withheldArea(a *area) bool {

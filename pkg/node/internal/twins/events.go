@@ -38,6 +38,14 @@ func hasEvents(core *criu_core.CoreEntry) bool {
 		slices.ContainsFunc(intervalTimers(core), intervalRuns) || slices.ContainsFunc(core.GetTc().GetTimers().GetPosix(), posixRuns)
 }
 
+// pending counts its signals and POSIX timers, as RLIMIT_SIGPENDING does.
+func (p *process) pending() (n uint64) {
+	for _, t := range p.threads {
+		n += uint64(len(t.core.GetTc().GetSignalsS().GetSignals()) + len(t.core.GetThreadCore().GetSignalsP().GetSignals()) + len(t.core.GetTc().GetTimers().GetPosix()))
+	}
+	return n
+}
+
 func dropEvents(core *criu_core.CoreEntry) {
 	zero := proto.Uint64(0)
 	for _, queue := range []*siginfo.SignalQueueEntry{core.GetTc().GetSignalsS(), core.GetThreadCore().GetSignalsP()} {

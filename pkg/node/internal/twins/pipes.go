@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
@@ -112,6 +113,8 @@ func (u *Update) endMaker(id, other uint32, both func(*opener) ([2]int, error)) 
 // planPipes plans to fill those that have another content or size, or a new end.
 func (u *Update) planPipes(image string, kind fdinfo.FdTypes) error {
 	type content = criuimg.Record[*pipe_data.PipeDataEntry]
+	const usualPipeSize = 16 * memory.PageSize
+	filled := map[uint32]bool{}
 	var pipes [2]map[uint32]content
 	for i, d := range []*dump{u.early, u.last} {
 		all, err := criuimg.Records(d.rest[image], &pipe_data.PipeDataEntry{}, (*pipe_data.PipeDataEntry).GetBytes)
@@ -127,10 +130,13 @@ func (u *Update) planPipes(image string, kind fdinfo.FdTypes) error {
 		pipe := f.GetPipe().GetPipeId() | f.GetFifo().GetPipeId()
 		was, now := pipes[0][pipe], pipes[1][pipe]
 		_, made := u.made[id]
-		if f.GetType() != kind || now.Entry == nil || !made && was.Entry.GetSize() == now.Entry.GetSize() && bytes.Equal(was.Data, now.Data) {
+		if f.GetType() == kind && now.Entry == nil && (len(was.Data) > 0 || was.Entry != nil && was.Entry.GetSize() != usualPipeSize) {
+			return errors.New("a pipe has lost its readers, and so the dump lacks its content")
+		}
+		if f.GetType() != kind || now.Entry == nil || filled[pipe] || !made && was.Entry.GetSize() == now.Entry.GetSize() && bytes.Equal(was.Data, now.Data) {
 			continue
 		}
-		if delete(pipes[1], pipe); len(now.Entry.ProtoReflect().GetUnknown()) > 0 {
+		if filled[pipe] = true; len(now.Entry.ProtoReflect().GetUnknown()) > 0 {
 			return errors.New("a pipe is of an unknown kind")
 		}
 		if len(was.Data) > 0 && len(now.Data) == 0 && kind == fdinfo.FdTypes_FIFO && u.onlyReadersWait(pipe) {

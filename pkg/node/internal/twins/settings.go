@@ -113,7 +113,7 @@ func (u *Update) compareThread(c *change, id int, was, now *criu_core.CoreEntry)
 	set(was.ThreadInfo.GetClearTidAddr() != now.ThreadInfo.GetClearTidAddr(), unix.SYS_SET_TID_ADDRESS, int(now.ThreadInfo.GetClearTidAddr()))
 	set(a.GetFutexRla() != b.GetFutexRla(), unix.SYS_SET_ROBUST_LIST, int(b.GetFutexRla()), int(b.GetFutexRlaLen()))
 	set(a.Comm == nil || a.GetComm() != b.GetComm(), unix.SYS_PRCTL, unix.PR_SET_NAME, []byte(b.GetComm()+"\x00"))
-	if c.registersAnew(id) {
+	if id != c.pid() && c.registersAnew(id) { // see changeMemory
 		c.settings = append(c.settings, func(*inject.Task) error {
 			return u.thread(c.twin, id).register(c.now.thread(id).ThreadCore.RseqEntry, true)
 		})

@@ -164,6 +164,10 @@ func (c *change) forked(pid int) *process {
 	if core.Tc.ChildSubreaper = new(bool); core.Tc.Timers != nil {
 		core.Tc.Timers.Posix = nil
 	}
+	core.ThreadCore.RseqEntry = c.now.threads[0].core.ThreadCore.RseqEntry // see changeMemory
+	for field := fieldContinued; field < fieldZombieUIDs; field++ {
+		criuimg.TakeNumbers(core.Tc, field)
+	}
 	p := &process{pid: pid, threads: []thread{{pid, core}}, ids: c.was.ids, fs: c.was.fs, fds: c.was.fds, dump: c.now.dump}
 	p.mm, p.pages = proto.CloneOf(c.now.mm), memory.PagesOf(c.now.pages.Runs())
 	p.mm.ThpDisabled = c.was.mm.ThpDisabled

@@ -98,6 +98,13 @@ func (u *MappedLocks) Save(g *carry.Guest) error {
 	return err
 }
 
+// AnyMapping implements [carry.Mapper].
+func (u *MappedLocks) AnyMapping(match func(pid int, start, end uint64) bool) bool {
+	return slices.ContainsFunc(u.Locks, func(l mappedLock) bool {
+		return slices.ContainsFunc(l.Mappings, func(m mapping) bool { return match(m.PID, uint64(m.Start), uint64(m.End)) })
+	})
+}
+
 // Restore must precede [Locks]: closing the descriptor releases the process's POSIX locks on the file.
 func (u *MappedLocks) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Restored || len(u.Locks) == 0 {

@@ -14,7 +14,7 @@ import (
 )
 
 // Times is the unit for the modification times that a restore changes on disks: CRIU binds each unix socket again, and makes each
-// deleted file for a moment. [Tmpfs] has those in memory.
+// deleted file for a moment. It also has the sockets' extended attributes, such as an ACL. [Tmpfs] has those in memory.
 type Times struct {
 	Files []modified
 
@@ -22,9 +22,10 @@ type Times struct {
 }
 
 type modified struct {
-	PID  int // who sees it
-	Name string
-	Time unix.Timespec
+	PID    int // who sees it
+	Name   string
+	Time   unix.Timespec
+	Xattrs map[string][]byte
 }
 
 // Name implements [carry.Unit].
@@ -77,11 +78,30 @@ func (u *Times) Save(g *carry.Guest) error {
 	for f := range carry.While(g, u.names) {
 		if p, gone := g.Process(f.PID); gone == nil {
 			if st, gone := p.Lstat(f.Name); gone == nil {
-				u.Files = append(u.Files, modified{f.PID, f.Name, st.Mtim})
+				if f.Time = st.Mtim; st.Mode&unix.S_IFMT == unix.S_IFSOCK {
+					if err := withSocket(p, f.Name, func(file string) (err error) { f.Xattrs, err = readXattrs(file); return err }); err != nil && !absent(err) {
+						return fmt.Errorf("%q: %w", f.Name, err)
+					}
+				}
+				u.Files = append(u.Files, f)
 			}
 		}
 	}
 	return nil
+}
+
+// withSocket calls use with a path that leads to a socket's file, if the name is one.
+func withSocket(p *carry.Process, name string, use func(file string) error) error {
+	fd, err := p.Open(name, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFSOCK {
+		return err
+	}
+	return use(carry.OwnPath(fd))
 }
 
 // Tidy implements [carry.Tidier].
@@ -94,6 +114,9 @@ func (u *Times) Restore(g *carry.Guest, stage carry.Stage) error {
 	}
 	for _, f := range u.Files {
 		p, err := g.Process(f.PID)
+		if err == nil && len(f.Xattrs) > 0 {
+			err = withSocket(p, f.Name, func(file string) error { return writeXattrs(file, f.Xattrs) })
+		}
 		if err == nil {
 			err = p.At(f.Name, func(dir int, base string) error {
 				return unix.UtimesNanoAt(dir, base, []unix.Timespec{{Nsec: unix.UTIME_OMIT}, f.Time}, unix.AT_SYMLINK_NOFOLLOW)
