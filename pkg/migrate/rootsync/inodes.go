@@ -68,6 +68,9 @@ func (n *numbering) nextSpare() uint64 {
 	return n.last - (n.spare-1)%n.last
 }
 
+// stepAside has what others make between the rounds take numbers that the sender is unlikely to name. Twins bind sockets, and make deleted files.
+func (n *numbering) stepAside() error { return n.aim(n.last - min(4096, n.last/8)) }
+
 // creation makes an entry under a name that is free, and undoes that.
 type creation struct {
 	parent int

@@ -39,13 +39,14 @@ func (r *Receiver) protectMisplaced() error {
 }
 
 // renumber copies each misplaced entry to its own number, if that is free by now. Called with mu held, when no batch is being applied.
-func (r *Receiver) renumber() error {
+func (r *Receiver) renumber() (err error) {
 	n := &r.numbers
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.goal == nil {
 		return nil
 	}
+	defer func() { err = errors.Join(err, n.stepAside()) }()
 	// An entry may sit on the number of another. Moving it frees that; in a cycle one has to step aside first.
 	stepped := map[*misplaced]bool{}
 	for progress := true; progress; {
