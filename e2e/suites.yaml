@@ -292,7 +292,8 @@ suites:
     minutes: 4
     load: waits
     packages: [./e2e/fidelity]
-    tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestTwinsAreGivenUp, TestTwinsPayForTheirMemory, TestTwinsThatHaveSpoiledTheCopy, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget]
+    tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestTwinsAreGivenUp, TestTwinsPayForTheirMemory, TestTwinsThatHaveSpoiledTheCopy,
+      TestTwinsWhoseThawLosesAConnection, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget]
     env: [VZCLUSTER_STANDBY=1]
     needs: [failpoints]
     guards: [pkg/node/internal/twins, third_party/criu/patches]

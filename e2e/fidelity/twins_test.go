@@ -74,10 +74,14 @@ func (g gated) changeAfterTheEarlyDump() cluster.Migration {
 	return g.lastMigration()
 }
 
+var inAnImage = []string{"--layout=image", "--diskspace=128M"}
+
 func TestTwinsAreUpdated(t *testing.T) {
-	for _, fixtures := range [][]string{twinFixtures(t, "fits_"), {"special_files"}} {
-		m := newTwinned(t, fixtures).changeAfterTheEarlyDump()
-		if why := misfits(t, m); m.Stats.Twins <= len(fixtures) || len(why) > 0 || m.Stats.EarlyPause <= 0 {
+	for _, g := range []struct{ fixtures, args []string }{
+		{twinFixtures(t, "fits_"), nil}, {[]string{"special_files"}, nil}, {[]string{"network_settings"}, nil}, {[]string{"socket_in_an_image"}, inAnImage},
+	} {
+		m := newTwinned(t, g.fixtures, g.args...).changeAfterTheEarlyDump()
+		if why := misfits(t, m); m.Stats.Twins <= len(g.fixtures) || len(why) > 0 || m.Stats.EarlyPause <= 0 {
 			t.Errorf("%d twins (%s) after a pause of %v; those before did not fit: %q", m.Stats.Twins, m.Stats.NoTwins, m.Stats.EarlyPause, why)
 		}
 	}
@@ -100,13 +104,12 @@ func TestTwinsAreMadeAnew(t *testing.T) {
 }
 
 func TestTwinsAreGivenUp(t *testing.T) {
-	image := []string{"--layout=image", "--diskspace=128M"}
 	for fixture, want := range map[string]struct {
 		why  string
 		args []string
 	}{
-		"rewritten_program": {"text file busy", nil}, "one_shot_watch": {"one-shot", nil}, "full_disk": {"no space left", image},
-		"socket_in_an_image": {"inode number", image}, "sent_connection": {"in flight", nil},
+		"rewritten_program": {"text file busy", nil}, "one_shot_watch": {"one-shot", nil}, "full_disk": {"no space left", inAnImage},
+		"sent_connection":       {"in flight", nil},
 		"signal_over_the_limit": {"pending signals", nil}, "sent_from_a_bind_mount": {"in flight", nil},
 	} {
 		t.Run(fixture, func(t *testing.T) {
@@ -126,6 +129,14 @@ func TestTwinsPayForTheirMemory(t *testing.T) {
 	if kib, err := strconv.Atoi(strings.TrimSpace(g.sh("awk '/^Shmem:/ { print $2 }' /proc/meminfo"))); err != nil || kib < 14<<10 {
 		t.Errorf("it is charged for %d KiB of shared memory (%v)", kib, err)
 	}
+}
+
+func TestTwinsWhoseThawLosesAConnection(t *testing.T) {
+	g := newTwinned(t, []string{"unaccepted_behind_a_firewall"})
+	if r, err := c.CLI(t.Context(), "migrate", g.name, "--to", g.destination); err != nil || r.Code == 0 || !strings.Contains(r.Stderr, "unaccepted connection") {
+		t.Errorf("%+v, %v", r, err)
+	}
+	g.sh("pidof cases")
 }
 
 // A restore that is cut short may leave a deleted file under a name.

@@ -199,6 +199,7 @@ func (s *Source) awaitFit(ctx context.Context) error {
 
 func (s *Source) resume(ctx context.Context) error {
 	if err := failpoint.Do(ctx, stepResume, func() error { return s.mem.source.(resumer).Resume(ctx) }); err != nil {
+		s.stats.NoTwins = err.Error()
 		return err
 	}
 	s.hasty.Store(false)

@@ -381,11 +381,11 @@ FIXTURE(unfit_full_disk)
 	CHECK(byte_at(fd, 17999 * PAGE) == 'n');
 }
 
-/* A socket that is bound again gets the lowest free inode number, and so does the new file. */
-FIXTURE(unfit_socket_in_an_image)
+/* The new file gets the lowest free inode number, which the twin's socket must not have taken. */
+FIXTURE(socket_in_an_image)
 {
 	close(file("first", 1, 'f'));
-	bound(SOCK_STREAM, "/cases/unfit_socket_in_an_image/s", 0);
+	bound(SOCK_STREAM, "/cases/socket_in_an_image/s", 0);
 	SYS(unlink("first"));
 	early();
 	close(file("new", 1, 'n'));
@@ -462,4 +462,29 @@ FIXTURE(unfit_sent_connection)
 	send_away(dup(accepted(listener)));
 	early();
 	last();
+}
+
+/* It runs alone, since it changes the network. */
+FIXTURE(network_settings)
+{
+	struct sockaddr_in6 any = { AF_INET6, htons(700) };
+	int server;
+
+	put(SYS(open("/proc/sys/net/ipv6/bindv6only", O_WRONLY)), "1");
+	CHECK(!system("/tools/ip address add 192.0.2.9/24 dev eth0 valid_lft 3600 preferred_lft 3000 && /tools/ip -6 route add 2001:db8::/64 dev eth0 expires 3600"));
+	early();
+	set_option(server = SYS(socket(AF_INET6, SOCK_STREAM, 0)), SOL_IPV6, IPV6_V6ONLY, 0);
+	SYS(bind(server, (void *)&any, sizeof any)), SYS(listen(server, 1));
+	sleep(2);
+	last();
+	connected(SOCK_STREAM, "127.0.0.1", 700);
+	CHECK(get_option(SYS(socket(AF_INET6, SOCK_STREAM, 0)), SOL_IPV6, IPV6_V6ONLY) == 1);
+}
+
+FIXTURE(unaccepted_behind_a_firewall)
+{
+	bound(SOCK_STREAM, "127.0.0.1", 700);
+	put(connected(SOCK_STREAM, "127.0.0.1", 700), "request");
+	CHECK(!system("nft 'table inet t { chain in { type filter hook input priority 0; iifname lo drop; }; }'"));
+	early();
 }

@@ -77,7 +77,7 @@ func (t *Target) Restore(init int, stage Stage) error {
 	if stage != Held {
 		t.guest.Refresh()
 	}
-	if err := each(t.guest, t.running(), func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
+	if err := each(t.guest, t.running(stage), func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
 		return err
 	}
 	have, err := inventory(t.guest, t.units)

@@ -17,6 +17,12 @@ type Follower interface {
 	Since(early Unit, made func(Ref) bool) error
 }
 
+// Countdown is a unit with lifetimes, which run on in the twins.
+type Countdown interface {
+	// Rewind gives it those of the early state where only time has changed them. It is not restored after that.
+	Rewind(early Unit)
+}
+
 // Mapper is a unit whose state belongs to mappings. One that an update makes anew lacks it.
 type Mapper interface {
 	// AnyMapping tells whether one of them matches.
@@ -69,9 +75,9 @@ func (g *Guest) unchangedTwins(pids []int) (all []*Process, others []int) {
 
 // twinUnits is what a [Target] keeps for twins.
 type twinUnits struct {
-	late  func(Unit) bool
-	early []Unit  // as they came, in the order of Target.units
-	last  *Target // see LoadLast
+	late, waits func(Unit) bool
+	early       []Unit  // as they came, in the order of Target.units
+	last        *Target // see LoadLast
 }
 
 // again tells whether a unit runs with the last state.
@@ -80,11 +86,11 @@ func (t *twinUnits) again(u Unit) bool {
 	return follows || t.late(u)
 }
 
-// ForTwins comes before Load. Until [Target.CatchUp], Restore leaves out the late units.
-func (t *Target) ForTwins(images string, late func(Unit) bool) error {
+// ForTwins comes before Load. Until [Target.CatchUp], Restore leaves out the late units, and the stage [Restored] of those that wait.
+func (t *Target) ForTwins(images string, late, waits func(Unit) bool) error {
 	early := &Target{guest: t.guest, known: blank(t.known)}
 	err := early.Load(images)
-	t.twins = &twinUnits{late: late, early: early.units}
+	t.twins = &twinUnits{late: late, waits: waits, early: early.units}
 	return err
 }
 
@@ -132,6 +138,9 @@ func (t *Target) Compare(made func(Ref) bool, remapped func(pid int, start, end 
 	}
 	for i, u := range last.units {
 		var err error
+		if c, counts := u.(Countdown); counts {
+			c.Rewind(t.twins.early[i])
+		}
 		if f, follows := u.(Follower); follows {
 			err = f.Since(t.twins.early[i], made)
 		} else if _, restores := u.(Restorer); restores && !t.twins.late(u) && (!reflect.DeepEqual(u, t.twins.early[i]) || names(reflect.ValueOf(u), made)) {
@@ -176,6 +185,10 @@ func (t *Target) CatchUp(stage Stage) error {
 	last, again := t.twins.last, t.twins.again
 	if stage == Restored {
 		t.guest.Refresh()
+		waiting := slices.DeleteFunc(slices.Clone(t.units), func(u Unit) bool { return !t.twins.waits(u) })
+		if err := each(t.guest, waiting, func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil {
+			return err
+		}
 		for i, u := range last.units {
 			if again(u) {
 				t.units[i] = u
@@ -187,9 +200,9 @@ func (t *Target) CatchUp(stage Stage) error {
 }
 
 // running returns the units that Restore runs.
-func (t *Target) running() []Unit {
+func (t *Target) running(stage Stage) []Unit {
 	if t.twins == nil {
 		return t.units
 	}
-	return slices.DeleteFunc(slices.Clone(t.units), t.twins.late)
+	return slices.DeleteFunc(slices.Clone(t.units), func(u Unit) bool { return t.twins.late(u) || stage == Restored && t.twins.waits(u) })
 }

@@ -291,11 +291,19 @@ func (s *Dumper) ReadMemory() (func(id, first uint64, buf []byte) error, error) 
 func (s *Dumper) Thaw(ctx context.Context) error {
 	defer s.endAhead(ctx)
 	defer s.Abandon()
-	return s.Resume(ctx)
+	return s.thaw(ctx, func(lost error) { s.log.Error("some state was lost in the aborted dump", "err", lost) })
 }
 
-// Resume is Thaw for a container that is to be dumped again: its sleepers are kept.
+// Resume is Thaw for a container that is to be dumped again: its sleepers are kept. It also fails if the container runs, and has lost something.
 func (s *Dumper) Resume(ctx context.Context) error {
+	var loss error
+	err := s.thaw(ctx, func(lost error) {
+		loss = fmt.Errorf("the thaw for twins has lost state: %w; migrate with --standby=false", lost)
+	})
+	return errors.Join(err, loss)
+}
+
+func (s *Dumper) thaw(ctx context.Context, lose func(error)) error {
 	ctid := s.c.CTID
 	b, err := s.boxes.Box(s.c, sandbox.Running)
 	if err != nil {
@@ -318,7 +326,7 @@ func (s *Dumper) Resume(ctx context.Context) error {
 	}
 	errs = append(errs, s.mend())
 	if err := s.carry.Abort(); err != nil { // that must not keep it frozen
-		s.log.Error("some state was lost in the aborted dump", "err", err)
+		lose(err)
 	}
 	n, networked := s.net.Of(s.c)
 	if networked {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
@@ -60,7 +58,7 @@ func (t *Restorer) MakeTwins(ctx context.Context, dir string, store *pagestore.S
 	if s.files, err = readMemoryFiles(early, nil); err != nil {
 		return 0, err
 	}
-	if err := t.carry.ForTwins(early, isLate); err != nil {
+	if err := t.carry.ForTwins(early, isLate, restrictsLast); err != nil {
 		return 0, err
 	}
 	var binds []string
@@ -69,7 +67,6 @@ func (t *Restorer) MakeTwins(ctx context.Context, dir string, store *pagestore.S
 	}
 	s.Set, err = twins.Prepare(early, twins.Config{
 		Binds: binds, Store: store, Taken: taken, Foreign: notCRIUs, CRIU: func() int { return t.worker.Pid() },
-		Numbered: slices.ContainsFunc(t.box.Volumes, storage.Volume.KeepsInodes),
 	})
 	if t.twins = s; err != nil {
 		return 0, err

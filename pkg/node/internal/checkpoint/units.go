@@ -117,6 +117,15 @@ func isLate(u carry.Unit) bool {
 	return false
 }
 
+// restrictsLast tells whether a unit sets, at the stage Restored, what would be in the way of new sockets or processes. An update of twins makes those.
+func restrictsLast(u carry.Unit) bool {
+	switch u.(type) {
+	case *netstate.Sysctls, *netstate.Routing, *sockets.NonLocal, *kernelvars.Unit:
+		return true
+	}
+	return false
+}
+
 // resourceUnit reports the blockers of a container's resources.
 type resourceUnit struct{ box *sandbox.Box }
 

@@ -65,10 +65,6 @@ func (d *dump) unfit(mounts mountTables) error {
 		if mounts.bound[socket] && len(f.GetUsk().GetName()) > 0 || f.Fifo != nil && d.onBind(mounts, f.Fifo.GetRegfId()) {
 			return errors.New("they would make or open a socket or a FIFO in a bind mount")
 		}
-		kind, mounted := mounts.kinds[socket]
-		if name := socketName(f.Usk); mounts.numbered && name != "" && name[0] != 0 && mounted && kind != "tmpfs" {
-			return fmt.Errorf("the socket %q would take an inode number in a disk image that a new file may need", name)
-		}
 		if slices.ContainsFunc(f.GetIfy().GetWd(), func(w *fsnotify.InotifyWdEntry) bool { return w.GetMask()&unix.IN_ONESHOT != 0 }) {
 			return errors.New("an update could use up a one-shot inotify watch")
 		}

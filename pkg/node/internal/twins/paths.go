@@ -22,7 +22,6 @@ type mountTables struct {
 	namespace map[int32]uint32        // by mount
 	bound     map[int32]bool          // the mounts that show a part of a bind mount
 	kinds     map[int32]string        // the type of each mount's file system
-	numbered  bool                    // see [Config]
 }
 
 // readMounts takes the mount points of the bind mounts, and the namespace in which they are.

@@ -35,8 +35,6 @@ type Config struct {
 	CRIU    func() int // its pid
 	// Binds are the mount points of what the container uses meanwhile on the source.
 	Binds []string
-	// Numbered tells whether the files of a disk keep their inode numbers.
-	Numbered bool
 }
 
 // Set is the twins of one container. Follow may be called beside the other methods.
@@ -86,7 +84,7 @@ func Prepare(dir string, cfg Config) (*Set, error) {
 		return nil, err
 	}
 	tables, err := readMounts(dir, cfg.Binds, d.processes[1].ids.GetMntNsId())
-	if tables.numbered = cfg.Numbered; err == nil {
+	if err == nil {
 		err = d.unfit(tables)
 	}
 	if err != nil {
