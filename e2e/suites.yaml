@@ -851,6 +851,15 @@ suites:
     args: [-vm]
     needs: [vm-12, debian-12-systemd]
     guards: [pkg/master/internal/control/maintenance]
+  - name: vm-twins
+    groups: [vm]
+    minutes: 12
+    load: alone # twins are given up after 25 s
+    packages: [./e2e/vm]
+    tests: [TestTwins]
+    args: [-vm]
+    needs: [vm-12, debian-12-systemd]
+    guards: [pkg/node/internal/twins, pkg/node/internal/ahead, internal/kernel]
   - name: vm-unlike
     groups: [vm]
     minutes: 12
