@@ -144,16 +144,22 @@ func (l settingsLayout) readWords() asm.Instructions {
 	return append(code, asm.Mov.Imm(asm.R0, 0), asm.StoreMem(out, 0, asm.R0, asm.DWord))
 }
 
-// readActions is like readWords.
+// readActions is like readWords. It copies by way of the stack: Linux 6.12 lets no helper write to the context.
 func (l settingsLayout) readActions() asm.Instructions {
-	const out = asm.R6
-	return slices.Concat(
-		asm.Instructions{asm.Mov.Reg(out, asm.R1), asm.LoadMem(asm.R0, out, 0, asm.DWord)},
-		Read(asm.R3, asm.R0, int32(l.fields[taskHandlers].offset), asm.DWord),
-		asm.Instructions{
-			asm.Add.Imm(asm.R3, int32(l.fields[actions].offset)), asm.Mov.Reg(asm.R1, out), asm.Add.Imm(asm.R1, 8), asm.Mov.Imm(asm.R2, int32(8*actionWords)),
-			asm.FnProbeReadKernel.Call(), asm.StoreMem(out, 0, asm.R0, asm.DWord),
-		})
+	const out, from, failed, piece = asm.R6, asm.R7, asm.R8, 32
+	code := slices.Concat(
+		asm.Instructions{asm.Mov.Reg(out, asm.R1), asm.LoadMem(asm.R0, out, 0, asm.DWord), asm.Mov.Imm(failed, 0)},
+		Read(from, asm.R0, int32(l.fields[taskHandlers].offset), asm.DWord))
+	for first := 0; first < actionWords; first += piece {
+		n := min(piece, actionWords-first)
+		code = append(code,
+			asm.Mov.Reg(asm.R3, from), asm.Add.Imm(asm.R3, int32(l.fields[actions].offset)+int32(8*first)), asm.Mov.Reg(asm.R1, asm.RFP), asm.Add.Imm(asm.R1, -8*piece),
+			asm.Mov.Imm(asm.R2, int32(8*n)), asm.FnProbeReadKernel.Call(), asm.Or.Reg(failed, asm.R0))
+		for i := range n {
+			code = append(code, asm.LoadMem(asm.R0, asm.RFP, int16(8*(i-piece)), asm.DWord), asm.StoreMem(out, int16(8*(1+first+i)), asm.R0, asm.DWord))
+		}
+	}
+	return append(code, asm.Mov.Reg(asm.R0, failed), asm.StoreMem(out, 0, asm.R0, asm.DWord))
 }
 
 // findPolicies writes a word for each mapping that has a policy, or whose shared memory has one anywhere.
