@@ -19,10 +19,9 @@ func TestTwins(t *testing.T) {
 		small.background(t, "exec sleep 100000")
 	}
 	c := small.connect(t)
-	check(t, "a move from Linux 6.1 goes on without twins, and says why", func(t *testing.T) {
-		if s := small.move(t, "--standby", "--audit").Stats; s.Twins > 0 || s.NoTwins == "" {
-			t.Errorf("%+v", s)
-		}
+	check(t, "a move from Linux 6.1 dumps all processes under the freeze, and says why", func(t *testing.T) {
+		small.move(t, "--standby", "--audit")
+		n1.sh(t, "journalctl -o cat -u vznode | grep -q 'sleeping processes are left to the freeze'")
 		c.alive(t)
 	})
 	n1.shutDown(t)
