@@ -12,9 +12,14 @@ func TestKernelUpgrade(t *testing.T) {
 	defer l.finish()
 	// A guest's check would show the same, but with a blocker it can outlast its limit under emulation.
 	run(t, "go", "test", "-C", repo, "-c", "-o", n1.root+"/root/kernel.test", "./internal/kernel")
-	readsKernel := func(t *testing.T) {
-		if out := n1.sh(t, "/root/kernel.test -test.v"); !strings.Contains(out, "--- PASS: TestPipe") {
-			t.Error(out)
+	passes := func(tests ...string) func(*testing.T) { // others may skip
+		return func(t *testing.T) {
+			out := n1.sh(t, "/root/kernel.test -test.v")
+			for _, name := range tests {
+				if !strings.Contains(out, "--- PASS: "+name+" ") {
+					t.Errorf("%s has not passed:\n%s", name, out)
+				}
+			}
 		}
 	}
 	var g *guest
@@ -22,7 +27,7 @@ func TestKernelUpgrade(t *testing.T) {
 	l.boot(debian12)
 	g.do(t, "start")
 	g.systemRunning(t)
-	check(t, "BPF reads pipes and seccomp filters of Linux 6.1", readsKernel)
+	check(t, "BPF reads pipes and seccomp filters of Linux 6.1", passes("TestPipe"))
 	c := g.connect(t)
 	check(t, "a rolling upgrade from Linux 6.1 to 6.12 keeps the systemd guest's connection", func(t *testing.T) {
 		// The command asks this test for the reboot, because only QEMU can change the kernel.
@@ -48,5 +53,5 @@ func TestKernelUpgrade(t *testing.T) {
 		c.alive(t)
 	})
 	check(t, "the systemd guest works after its move from Linux 6.1 to 6.12", g.systemdWorks)
-	check(t, "BPF reads pipes and seccomp filters of Linux 6.12", readsKernel)
+	check(t, "BPF reads pipes, seccomp filters and sleepers of Linux 6.12", passes("TestPipe", "TestTripwires", "TestSettings"))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/btf"
+	"golang.org/x/sys/cpu"
 	"golang.org/x/sys/unix"
 )
 
@@ -189,7 +190,7 @@ func (r *SettingsReader) Settings(t Thread) (Settings, bool) {
 	s := *(*Settings)(unsafe.Pointer(&w[1]))
 	s.Dumpable &= dumpableBits
 	s.Components = r.number(address(s.Components), r.permitted) // the first thread has them for all
-	return s, ok && s.Components&always == always
+	return s, ok && (s.Components&always == always || !cpu.X86.HasOSXSAVE && s.Components == 0)
 }
 
 // Actions likewise.

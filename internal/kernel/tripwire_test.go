@@ -12,7 +12,12 @@ import (
 )
 
 func TestTripwires(t *testing.T) {
-	ownTasks(t)
+	if err := ownTasks(t).noHolders; err != nil {
+		if _, refusal := NewTripwires(1); refusal == nil {
+			t.Fatalf("tripwires are set, though %v", err)
+		}
+		t.Skip(err)
+	}
 	wires, err := NewTripwires(1)
 	check(t, err)
 	defer wires.Close()
