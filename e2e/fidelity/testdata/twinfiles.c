@@ -292,6 +292,26 @@ FIXTURE(fits_tmpfs)
 	CHECK(!unlink("new/f") && read(watches, event, sizeof event) > 0 && event->wd == fresh && event->mask == IN_DELETE);
 }
 
+/* No mount namespace sees all of the tmpfs. A new owner is not for the file that covers one. */
+FIXTURE(fits_covered_tmpfs)
+{
+	char theirs[64];
+	struct stat st;
+	int there;
+
+	SYS(mkdir("tmp", 0700) | mount("tmpfs", "tmp", "tmpfs", 0, "") | close(file("cover", 0, 0)) | chdir("tmp"));
+	SYS(mkdir("a", 0700) | mkdir("b", 0700) | close(file("f", 0, 0)) | close(file("g", 0, 0)) | mount("", ".", "", MS_PRIVATE, ""));
+	sprintf(theirs, "/proc/%d/cwd", CHILD(SYS(unshare(CLONE_NEWNS) | mount("t", "a", "tmpfs", 0, "") | mount("../cover", "f", "", MS_BIND, ""))));
+	SYS(mount("t", "b", "tmpfs", 0, "") | mount("../cover", "g", "", MS_BIND, ""));
+	early();
+	there = SYS(open(theirs, O_PATH));
+	SYS(mkdir("a/new", 0700) | mkdirat(there, "b/new", 0700) | chown("f", 12, 13) | fchownat(there, "g", 12, 13, 0) | close(there));
+	last();
+	there = SYS(open(theirs, O_PATH));
+	CHECK(!access("a/new", F_OK) && !faccessat(there, "b/new", F_OK, 0) && access("b/new", F_OK) && faccessat(there, "a/new", F_OK, 0));
+	CHECK(!stat("f", &st) && st.st_uid == 12 && !fstatat(there, "g", &st, 0) && st.st_uid == 12 && !stat("../cover", &st) && st.st_uid == 0);
+}
+
 static int reads_ahead(aio_context_t ring, int fd)
 {
 	char c = 0;

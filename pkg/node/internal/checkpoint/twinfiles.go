@@ -36,8 +36,8 @@ type archive struct {
 	raw     []byte
 	hostIDs bool // its owners are not the container's
 	entries map[string]archived
-	// top opens this file system of the twins; nil: none of them sees all of it.
-	top func() (int, error)
+	// tops open the mounts of this file system in which twins may write to all of it. Other mounts may cover parts of each.
+	tops []func() (int, error)
 }
 
 type archived struct {
@@ -156,13 +156,13 @@ func (all memoryFiles) attach(set *twins.Set, images, devices string) error {
 		return err
 	}
 	if a := all.archives[devicesImage]; a != nil {
-		a.top = func() (int, error) { return unix.Open(devices, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) }
+		a.tops = append(a.tops, func() (int, error) { return unix.Open(devices, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) })
 	}
 	for namespace, table := range tables {
 		root, seen := set.Root(namespace)
 		for _, m := range table.Exposed() {
 			if a := all.archives[fmt.Sprintf("%s%d.tar.gz.img", tmpfsArchive, m.Device)]; a != nil && m.Root == "/" && m.Flags&unix.MS_RDONLY == 0 && seen {
-				a.top = func() (int, error) { return carry.OpenInRoot(root, m.Point, unix.O_PATH|unix.O_DIRECTORY) }
+				a.tops = append(a.tops, func() (int, error) { return carry.OpenInRoot(root, m.Point, unix.O_PATH|unix.O_DIRECTORY) })
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func (all memoryFiles) attach(set *twins.Set, images, devices string) error {
 			if f.pages == nil || f.pages.Len() == 0 {
 				continue
 			}
-			if a.top == nil {
+			if len(a.tops) == 0 {
 				return fmt.Errorf("%q is in a tmpfs that cannot be written to", name)
 			}
 			if err := set.AddFile(f.segment, f.pages, func() (*os.File, error) { return a.open(name) }); err != nil {

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -52,23 +53,16 @@ func (w fileWrites) apply(u *twins.Update) error {
 	})
 }
 
-// at calls use with the open directory of a file of the twins, and its name there.
+// at calls use with the open directory of a file of the twins, and its name there. If a mount is in the way, it tries the next top.
 func (a *archive) at(name string, use func(dir int, base string) error) error {
-	top, err := a.top()
-	if err != nil {
-		return err
-	}
-	defer unix.Close(top)
-	dir, err := fstree.OpenBeneath(top, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY)
-	if err == nil {
-		defer unix.Close(dir)
-		var fs unix.Statfs_t
-		if err = unix.Fstatfs(dir, &fs); err == nil && fs.Type != unix.TMPFS_MAGIC {
-			err = unix.EXDEV
+	err := fstree.ErrMount
+	for _, top := range a.tops {
+		if err = below(top, name, use); !errors.Is(err, fstree.ErrMount) {
+			break
 		}
 	}
-	if err == nil {
-		err = use(dir, path.Base(name))
+	if errors.Is(err, fstree.ErrMount) {
+		err = errors.New("a mount covers it for all twins")
 	}
 	if err != nil {
 		return fmt.Errorf("%q in a tmpfs: %w", name, err)
@@ -76,10 +70,28 @@ func (a *archive) at(name string, use func(dir int, base string) error) error {
 	return nil
 }
 
+func below(open func() (int, error), name string, use func(dir int, base string) error) error {
+	top, err := open()
+	if err != nil {
+		return err
+	}
+	defer unix.Close(top)
+	dir, err := fstree.OpenBeneath(top, path.Dir(name), unix.O_PATH|unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	var fs unix.Statfs_t
+	if err := unix.Fstatfs(dir, &fs); err != nil || fs.Type != unix.TMPFS_MAGIC {
+		return cmp.Or(err, fstree.ErrMount)
+	}
+	return use(dir, path.Base(name))
+}
+
 // with calls use with a path that leads to a file of the twins, if that is of a type.
 func (a *archive) with(name string, kind uint32, use func(path string) error) error {
 	return a.at(name, func(dir int, base string) error {
-		fd, err := unix.Openat2(dir, base, &unix.OpenHow{Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV})
+		fd, err := fstree.OpenBeneath(dir, base, unix.O_PATH|unix.O_NOFOLLOW)
 		if err != nil {
 			return err
 		}
@@ -150,7 +162,7 @@ func (w *fileWrites) plan(was, now *archive) error {
 			return fmt.Errorf("%q in a tmpfs %w", name, err)
 		}
 	}
-	if len(w.small) > planned && was.top == nil {
+	if len(w.small) > planned && len(was.tops) == 0 {
 		return errors.New("a tmpfs has changed that no twin can write to")
 	}
 	return nil
@@ -212,13 +224,12 @@ func (w *fileWrites) planFile(in *archive, name string, was, now archived) error
 		return errors.New("has another owner or mode")
 	}
 	w.small = append(w.small, func() error {
-		err := in.at(name, func(dir int, base string) error {
-			return unix.Fchownat(dir, base, uid, gid, unix.AT_SYMLINK_NOFOLLOW)
+		return in.with(name, kind, func(path string) error {
+			if err := unix.Chown(path, uid, gid); err != nil || kind == unix.S_IFLNK { // such a path ends at the link itself
+				return err
+			}
+			return unix.Chmod(path, uint32(h.Mode&0o7777))
 		})
-		if err != nil || kind == unix.S_IFLNK {
-			return err
-		}
-		return in.with(name, kind, func(path string) error { return unix.Chmod(path, uint32(h.Mode&0o7777)) })
 	})
 	return nil
 }
