@@ -272,3 +272,17 @@ func TestSleepersAreKeptInSeveralDumps(t *testing.T) {
 		}
 	}
 }
+
+// A dump has the proxy in the place of the kernel's vDSO, and none of the page that marks that.
+func TestSleepersWithAProxyVDSO(t *testing.T) {
+	without(t, "same-vdso")
+	g := newTwinned(t, []string{"kept_memory", "kept_sleep", "kept_poll"})
+	g.migrate("--standby=false")
+	if r := g.migrateWith(twinsResume.After(), failpoint.Hold, g.open, "--standby", "--audit"); r.Code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	g.finish(g.fixtures...)
+	if n, m := g.lastCount("skipped under the freeze"), g.lastMigration(); n != len(g.fixtures) || m.Stats.Twins == 0 {
+		t.Errorf("%d processes were skipped, want %d; %d twins (%s)", n, len(g.fixtures), m.Stats.Twins, m.Stats.NoTwins)
+	}
+}

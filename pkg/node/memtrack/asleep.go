@@ -93,7 +93,7 @@ func (w *watched) settle(s *scanner, z *asleep.Process) bool {
 	}
 	next, skipped := false, false
 	for m := range maps {
-		if next = next && !m.Shared(); !dumped(m) && m.Path != "[vdso]" { // a debugger can write to that
+		if next = next && !m.Shared(); !dumped(m) && (m.Path != "[vdso]" || z.VDSO.Len() == 0) { // a debugger can write to that; beside a proxy no dump has it
 			continue
 		}
 		one, owns := mapping{m.Start, m.End, true, m.Inode != "0", next}, s.count(own(m.Start, m.End), 1) > 0
