@@ -132,7 +132,14 @@ func TestTwinsPayForTheirMemory(t *testing.T) {
 }
 
 func TestTwinsWhoseThawLosesAConnection(t *testing.T) {
-	g := newTwinned(t, []string{"unaccepted_behind_a_firewall"})
+	g := newTwinned(t, []string{"unfit_closed_loopback"})
+	g.open()
+	g.migrate()
+	if g.finish(g.fixtures...); !strings.Contains(g.lastMigration().Stats.NoTwins, "its firewall drops it") {
+		t.Errorf("%+v", g.lastMigration().Stats)
+	}
+
+	g = newTwinned(t, []string{"unaccepted_behind_a_firewall"}) // no probe finds its rule
 	if r, err := c.CLI(t.Context(), "migrate", g.name, "--to", g.destination); err != nil || r.Code == 0 || !strings.Contains(r.Stderr, "unaccepted connection") {
 		t.Errorf("%+v, %v", r, err)
 	}

@@ -32,8 +32,8 @@ const (
 type resumer interface {
 	// Twins returns the agent's policy, and why it or the target's can make none.
 	Twins() (_ cluster.TwinsPolicy, obstacle error)
-	// WantTwins has the sleepers dumped ahead.
-	WantTwins()
+	// WantTwins has the sleepers dumped ahead, even if it finds an obstacle in the container.
+	WantTwins() (obstacle error)
 	// Awake counts the processes that a freeze would dump. Before WantTwins those are all that do not rest just now.
 	Awake(ctx context.Context) (census.Counts, error)
 	// Resume thaws it after EndDump. Arm follows.
@@ -99,7 +99,7 @@ func (s *Source) planTwins(ctx context.Context, m cluster.Migration) {
 	if !wanted {
 		return
 	}
-	if r.WantTwins(); obstacle != nil {
+	if obstacle = cmp.Or(obstacle, r.WantTwins()); obstacle != nil {
 		s.twins.why = obstacle.Error()
 	}
 	s.twins.early = obstacle == nil

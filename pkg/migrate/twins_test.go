@@ -74,7 +74,7 @@ func (m sleepyMemory) Copy(ctx context.Context, r *memory.Round) (memory.Sent, e
 }
 
 func (m sleepyMemory) Twins() (cluster.TwinsPolicy, error) { return m.e.policy, m.e.obstacle }
-func (sleepyMemory) WantTwins()                            {}
+func (sleepyMemory) WantTwins() error                      { return nil }
 
 func (sleepyMemory) Awake(context.Context) (awake census.Counts, _ error) {
 	err := errors.Join(awake.Add(census.Processes, 1), awake.Add(census.Threads, 1))

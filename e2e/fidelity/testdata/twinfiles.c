@@ -501,10 +501,21 @@ FIXTURE(network_settings)
 	CHECK(get_option(SYS(socket(AF_INET6, SOCK_STREAM, 0)), SOL_IPV6, IPV6_V6ONLY) == 1);
 }
 
+FIXTURE(unfit_closed_loopback)
+{
+	int listener = bound(SOCK_STREAM, "127.0.0.1", 700);
+
+	put(connected(SOCK_STREAM, "127.0.0.1", 700), "request");
+	CHECK(!system("nft 'table inet t { chain in { type filter hook input priority 0; iifname lo drop; }; }'"));
+	early();
+	last();
+	CHECK(got(accepted(listener), "request"));
+}
+
 FIXTURE(unaccepted_behind_a_firewall)
 {
 	bound(SOCK_STREAM, "127.0.0.1", 700);
 	put(connected(SOCK_STREAM, "127.0.0.1", 700), "request");
-	CHECK(!system("nft 'table inet t { chain in { type filter hook input priority 0; iifname lo drop; }; }'"));
+	CHECK(!system("nft 'table inet t { chain in { type filter hook input priority 0; iifname lo tcp dport 700 drop; }; }'"));
 	early();
 }

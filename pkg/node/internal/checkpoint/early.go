@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/counts"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/twins"
@@ -38,8 +39,17 @@ func (m memoryAndSleepers) Twins() (_ cluster.TwinsPolicy, obstacle error) {
 	return hostconfig.Twins(), obstacle
 }
 
-// WantTwins precedes DumpAhead.
-func (m memoryAndSleepers) WantTwins() { m.dumper.standby = true }
+// WantTwins precedes DumpAhead. It tells why the container must not be thawed between two dumps.
+func (m memoryAndSleepers) WantTwins() (obstacle error) {
+	m.dumper.standby = true
+	b, err := m.dumper.boxes.RunningBox(m.dumper.c)
+	if err != nil {
+		return err
+	}
+	g := m.dumper.guest(b, stableUnless(false))
+	defer g.Close()
+	return tcp.CanRequeue(g)
+}
 
 // Awake counts what the processes have that are no sleepers, or before WantTwins those that cannot become any.
 func (m memoryAndSleepers) Awake(ctx context.Context) (census.Counts, error) {

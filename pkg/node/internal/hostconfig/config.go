@@ -131,15 +131,10 @@ const DefaultResticDir = "/etc/vzcluster/restic"
 // DumpsAhead tells whether a pre-copy from this host dumps sleeping processes before the freeze.
 func DumpsAhead() bool { return os.Getenv("VZCLUSTER_DUMP_AHEAD") == "1" }
 
-// defaultTwins holds where VZCLUSTER_STANDBY is not set.
-const defaultTwins = cluster.TwinsNever
-
 // Twins is this host's policy. A word that it does not know turns them off.
 func Twins() cluster.TwinsPolicy {
 	switch os.Getenv("VZCLUSTER_STANDBY") {
-	case "":
-		return defaultTwins
-	case "auto":
+	case "", "auto":
 		return cluster.TwinsAuto
 	case "1":
 		return cluster.TwinsAlways
