@@ -67,8 +67,9 @@ func (s *soak) move(ctx context.Context) error {
 // moveOnce orders a migration and waits for its end. That it is refused is normal: the node may be off.
 func (s *soak) moveOnce(ctx context.Context, p *pet, to string) error {
 	key := fmt.Sprintf("%s-%d", p.name, time.Now().UnixNano())
+	standby := pick(s, []bool{true, true, false})
 	r, err := harness.Ask(ctx, s.api, func(ctx context.Context, a vzpb.ClusterClient) (*vzpb.MigrationResponse, error) {
-		r, err := a.Migrate(ctx, &vzpb.MigrateRequest{OpKey: key, Name: p.ctid, To: to})
+		r, err := a.Migrate(ctx, &vzpb.MigrateRequest{OpKey: key, Name: p.ctid, To: to, Standby: &standby})
 		if status.Code(err) == codes.FailedPrecondition {
 			return nil, nil
 		}

@@ -48,6 +48,9 @@ func (t *tally) ended(m cluster.Migration) {
 		return
 	}
 	t.counts["migrations done"]++
+	if m.Stats.Twins > 0 {
+		t.counts["  with twins"]++
+	}
 	t.frozen = append(t.frozen, m.Stats.Frozen)
 }
 
@@ -109,7 +112,7 @@ func (t *tally) print(out io.Writer) {
 	defer t.mu.Unlock()
 	row := func(what string, value any) { fmt.Fprintf(out, "%-44s %v\n", what, value) }
 	fmt.Fprintln(out)
-	for _, what := range []string{"migrations done", "migrations aborted", "migrations refused", "evacuations done", "evacuations refused or incomplete",
+	for _, what := range []string{"migrations done", "  with twins", "migrations aborted", "migrations refused", "evacuations done", "evacuations refused or incomplete",
 		"planned failovers to a replica", "lost writes found in a kept copy"} {
 		row(what, t.counts[what])
 	}
