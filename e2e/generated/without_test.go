@@ -33,6 +33,7 @@ var elsewhere = map[string]string{
 	"socket-creators":  "see the probes of the census",
 	"flight-locks":     "see the probes of the census",
 	"whole-pipes":      "see the tests of pipes in e2e/bounds",
+	"anonymous-sync":   "see the case anonymous_sync",
 	"tcp-lock":         "it closes a race between two ends of a connection",
 	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }

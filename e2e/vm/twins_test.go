@@ -45,6 +45,9 @@ func TestTwins(t *testing.T) {
 		}
 	})
 
+	for _, h := range l.hosts { // else no exec shows in a dump
+		h.sh(t, "echo 2 >/proc/sys/kernel/randomize_va_space")
+	}
 	systemd.do(t, "start")
 	systemd.systemRunning(t)
 	c = systemd.connect(t)
@@ -52,7 +55,6 @@ func TestTwins(t *testing.T) {
 		const late = "until [ -e /gate ]; do sleep 1; done; systemd-run -u late -p MemoryMax=64M -p TasksMax=7 sleep infinity; : >/started"
 		systemd.background(t, late)
 		from, to := systemd.hosts(t)
-		from.sh(t, "echo 2 >/proc/sys/kernel/randomize_va_space") // else no exec shows in a dump
 		held, root := from.arm(t, "host.twins-resume.after", "hold"), "/vz/private/"+systemd.ctid
 		migrate := spawn(t, l.path("twins.log"), l.ctl, "migrate", systemd.ctid, "--to", to.name, "--standby", "--audit")
 		eventually(t, "the early dump is over", func() bool {

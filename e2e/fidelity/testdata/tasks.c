@@ -87,6 +87,16 @@ static void set_file(const char *path, const char *text)
 	close(fd);
 }
 
+CASE(anonymous_sync) /* the audit compares the flag */
+{
+	char *own = (char *)SYS(mmap(NULL, 1024 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_SYNC, -1, 0));
+	char *shared = (char *)SYS(mmap(NULL, 4 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_SYNC, -1, 0));
+
+	memset(own, 'o', 1024 * PAGE), strcpy(shared, "shared");
+	migration();
+	CHECK(own[0] == 'o' && !memcmp(own, own + 1, 1024 * PAGE - 1) && !strcmp(shared, "shared"));
+}
+
 CASE(shared_code_first)
 {
 	void *code = (void *)SYS(mmap((void *)0x200000, 16 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE, -1, 0));
@@ -360,6 +370,25 @@ CASE(stop_reported)
 	CHECK(!sigchld_from() && report(by_stop) == -1 && report(by_terminal) == -1);
 	CHECK(report(unreported) == W_STOPCODE(SIGTTIN) && report(unreported) == -1);
 	resumes(by_stop), resumes(by_terminal), resumes(unreported);
+}
+
+static volatile int *taken;
+static void take(int signal) { *taken = signal; }
+
+/* The kernel delivers the lower number first. */
+CASE(signal_beside_a_stop)
+{
+	taken = (int *)SYS(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
+	pid_t child = CHILD(sigset_t none = {}; signal(SIGUSR1, take); sigprocmask(SIG_SETMASK, &none, NULL));
+
+	SYS(kill(child, SIGSTOP)), SYS(waitpid(child, NULL, WUNTRACED));
+	SYS(kill(child, SIGUSR1) | kill(child, SIGSTOP));
+	migration();
+	CHECK(!*taken);
+	resumes(child);
+	for (int i = 0; i < 10000 && !*taken; i++)
+		usleep(1000);
+	CHECK(*taken == SIGUSR1);
 }
 
 CASE(reports_waiting)

@@ -29,7 +29,7 @@ var patchedFlags = map[string]string{"sl": "sealed memory", "lf": "memory that i
 
 // refusedFlags explains some of the rest.
 var refusedFlags = map[string]string{
-	"io": "device memory", "pf": "device memory", "ss": "a shadow stack", "sf": "persistent memory with MAP_SYNC",
+	"io": "device memory", "pf": "device memory", "ss": "a shadow stack", "sf": "memory with MAP_SYNC",
 	"ht": "huge pages of the host's pool (MAP_HUGETLB)", // CRIU needs free ones on both hosts
 }
 
@@ -44,7 +44,8 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	for p := range carry.While(g, all) {
 		smaps, _ := proc.Smaps(p.Host) // none if it has exited
-		s := survey{process: p, settings: g.CRIUHas("memory-settings"), anyCode: g.CRIUHas("shared-code"), targetCPUs: targetCPUs(g.TargetWords())}
+		s := survey{process: p, settings: g.CRIUHas("memory-settings"), anyCode: g.CRIUHas("shared-code"), sync: g.CRIUHas("anonymous-sync"),
+			targetCPUs: targetCPUs(g.TargetWords())}
 		for m := range smaps {
 			s.check(m)
 		}
@@ -61,12 +62,12 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 
 // survey goes through the mappings of one process.
 type survey struct {
-	process           *carry.Process
-	settings, anyCode bool         // features of CRIU
-	segment           proc.Mapping // the System V segment that the last mapping belongs to, as far as it was seen
-	segmentLink       string
-	targetCPUs        uint64
-	found             []cluster.Blocker
+	process                 *carry.Process
+	settings, anyCode, sync bool         // features of CRIU
+	segment                 proc.Mapping // the System V segment that the last mapping belongs to, as far as it was seen
+	segmentLink             string
+	targetCPUs              uint64
+	found                   []cluster.Blocker
 }
 
 func (s *survey) add(reason, remedy string) {
@@ -107,6 +108,7 @@ func (s *survey) check(m proc.Mapping) {
 		case flag == "lo" && m.Path == "[stack]" && !s.settings:
 			s.needsCRIU("has called mlockall")
 		case slices.Contains(carriedFlags, flag):
+		case flag == "sf" && s.sync && (m.Inode == "0" || m.Path == "/dev/zero (deleted)" || strings.HasPrefix(m.Path, "[anon_shmem:")):
 		case patchedFlags[flag] != "":
 			if !s.settings {
 				s.needsCRIU("has " + patchedFlags[flag])
