@@ -853,7 +853,7 @@ suites:
     guards: [pkg/master/internal/control/maintenance]
   - name: vm-twins
     groups: [vm]
-    minutes: 12
+    minutes: 6
     load: alone # twins are given up after 25 s
     packages: [./e2e/vm]
     tests: [TestTwins]

@@ -108,7 +108,7 @@ func (s *survey) check(m proc.Mapping) {
 		case flag == "lo" && m.Path == "[stack]" && !s.settings:
 			s.needsCRIU("has called mlockall")
 		case slices.Contains(carriedFlags, flag):
-		case flag == "sf" && s.sync && (m.Inode == "0" || m.Path == "/dev/zero (deleted)" || strings.HasPrefix(m.Path, "[anon_shmem:")):
+		case flag == "sf" && s.sync && (m.Inode == "0" || m.Path == "/dev/zero (deleted)" || strings.HasPrefix(m.Path, "[anon_shmem:") || strings.HasPrefix(m.Path, "/memfd:")):
 		case patchedFlags[flag] != "":
 			if !s.settings {
 				s.needsCRIU("has " + patchedFlags[flag])
