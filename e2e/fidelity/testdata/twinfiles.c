@@ -70,12 +70,13 @@ FIXTURE(fits_deleted_files)
 	char c, *view;
 
 	early();
-	reader = SYS(open("f", O_RDONLY));
+	reader = SYS(open("f", O_RDONLY | O_NOFOLLOW)); /* as shm_open does */
 	SYS(unlink("f") | pwrite(fd, "n", 1, 9 * PAGE));
 	view = map(1, MAP_SHARED, replaced = file("g", 1, 'g'), 0);
 	SYS(close(file("h", 1, 'h')) | rename("h", "g"));
 	last();
 	view[0] = 'v';
+	CHECK(fcntl(reader, F_GETFL) & O_NOFOLLOW);
 	CHECK(pwrite(fd, "w", 1, 0) == 1 && pread(reader, &c, 1, 0) == 1 && c == 'w' && pread(reader, &c, 1, 9 * PAGE) == 1 && c == 'n' && access("f", F_OK));
 	CHECK(pread(replaced, &c, 1, 0) == 1 && c == 'v' && pread(SYS(open("g", O_RDONLY)), &c, 1, 0) == 1 && c == 'h');
 }

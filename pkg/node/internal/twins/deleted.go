@@ -25,6 +25,8 @@ type deletedFile struct {
 	head   ghost_file.GhostFileEntry
 	chunks []criuimg.Record[*ghost_file.GhostChunkEntry]
 	fd     int // the agent's
+	// noFollow are its open files with O_NOFOLLOW, by id. That flag needs a name.
+	noFollow map[uint32]int
 }
 
 func deletedImage(r *remap.RemapFilePathEntry) string {
@@ -35,6 +37,11 @@ func (u *Update) planDeleted(f *regfile.RegFileEntry, r *remap.RemapFilePathEntr
 	if r.GetRemapType() != remap.RemapType_GHOST || f.GetFlags()&unix.O_TMPFILE == unix.O_TMPFILE {
 		return errors.New("it has no name")
 	}
+	defer func() {
+		if d := u.deleted[r.GetRemapId()]; d != nil && f.GetFlags()&unix.O_NOFOLLOW != 0 {
+			d.noFollow[f.GetId()] = -1
+		}
+	}()
 	if known := u.deleted[r.GetRemapId()]; known != nil {
 		if known.place.GetName() != f.GetName() || known.place.GetMntId() != f.GetMntId() {
 			return errors.New("it is deleted, and had several names")
@@ -46,7 +53,7 @@ func (u *Update) planDeleted(f *regfile.RegFileEntry, r *remap.RemapFilePathEntr
 			return errors.New("it is deleted, and twins have it already")
 		}
 	}
-	d := &deletedFile{place: f, fd: -1}
+	d := &deletedFile{place: f, fd: -1, noFollow: map[uint32]int{}}
 	raw, err := os.ReadFile(filepath.Join(u.last.dir, deletedImage(r)))
 	if err == nil {
 		raw, err = criuimg.DecodeFirst(raw, &d.head)
@@ -76,9 +83,25 @@ func (o *opener) createAndRemove(d *deletedFile) error {
 		if d.fd, err = o.openPath(d.place.GetMntId(), name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL); errors.Is(err, unix.EEXIST) {
 			return err
 		}
+		for id := range d.noFollow {
+			if err == nil {
+				d.noFollow[id], err = o.openPath(d.place.GetMntId(), name, int(o.u.last.files[id].Reg.GetFlags())&openFlags)
+			}
+		}
 		return errors.Join(err, unix.Unlinkat(dir, path.Base(name), 0))
 	}
 	return unix.EEXIST
+}
+
+// open returns a new descriptor of the agent's for one of its open files.
+func (d *deletedFile) open(id uint32, flags int) (int, error) {
+	if flags&unix.O_NOFOLLOW != 0 {
+		if fd, ok := d.noFollow[id]; ok {
+			delete(d.noFollow, id)
+			return fd, nil
+		}
+	}
+	return unix.Open(carry.OwnPath(d.fd), flags|unix.O_CLOEXEC, 0)
 }
 
 func (o *opener) makeDeleted(d *deletedFile) error {

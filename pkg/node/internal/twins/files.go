@@ -83,6 +83,7 @@ func (f *fileChanges) closeFiles() {
 	closeAll(f.memfds)
 	for _, d := range f.deleted {
 		unix.Close(d.fd)
+		closeAll(d.noFollow)
 	}
 	clear(f.deleted)
 }

@@ -158,7 +158,7 @@ func (o *opener) openPath(mount int32, name string, flags int) (int, error) {
 func (o *opener) open(id uint32, flags int) (fd int, err error) {
 	f := o.u.last.files[id].Reg
 	if r := o.u.last.remaps[id]; r != nil {
-		fd, err = unix.Open(carry.OwnPath(o.u.deleted[r.GetRemapId()].fd), flags&openFlags&^unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		fd, err = o.u.deleted[r.GetRemapId()].open(id, flags&openFlags)
 	} else {
 		fd, err = o.openPath(f.GetMntId(), f.GetName(), flags&openFlags)
 	}
