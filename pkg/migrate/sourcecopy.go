@@ -65,10 +65,13 @@ func (s *Source) beginLadder(ctx context.Context, m cluster.Migration) error {
 			return err
 		}
 	}
-	if _ = s.countWork(ctx); m.KeepGoal && !m.Predicted.Twins.Likely { // nothing is copied in vain
-		return s.withinReach(m)
+	switch _ = s.countWork(ctx); { // nothing is copied in vain
+	case !m.KeepGoal:
+		return nil
+	case m.Predicted.Twins.Likely:
+		return s.withinReachOfTwins(m)
 	}
-	return nil
+	return s.withinReach(m)
 }
 
 // catchUp makes a round of memory, and beside it one of files if they change much.

@@ -119,6 +119,17 @@ func (s *Source) countAwake(ctx context.Context) {
 	}
 }
 
+// withinReachOfTwins refuses a container that would miss the goal even if all its processes slept.
+func (s *Source) withinReachOfTwins(m cluster.Migration) error {
+	s.twins.awake = new(census.Counts)
+	best := s.baseOf(m, true)
+	if s.twins.awake = nil; !s.ladder.strict || best <= s.ladder.limit {
+		return nil
+	}
+	s.stats.Expected, s.stats.Work = best, s.work(m, 0)
+	return missesGoal(best, s.ladder.limit, "that is with twins, if all its processes sleep")
+}
+
 // nameTwins adds why there are none to a refusal for too long a downtime.
 func (s *Source) nameTwins(refusal error) error {
 	why := cmp.Or(s.twins.why, s.twins.unpaid)
