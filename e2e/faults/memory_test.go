@@ -48,7 +48,7 @@ func TestMemoryIsCompletedAfterAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = c.Must(ctx, "migrate", "lazy", "--to", tt.to)
+		_, err = c.Must(ctx, "migrate", "lazy", "--to", tt.to, "--standby=false") // twins have all their memory
 		if err == nil {
 			err = filling.Wait(ctx)
 		}
