@@ -59,7 +59,7 @@ func TestFailureOfCRIUIsRemembered(t *testing.T) {
 		g.sh(": >/held; setsid sleep 9999 3</held </dev/null >/dev/null 2>&1 &")
 		trap := g.trap(g.destination, failpoint.TargetRestore.Before(), failpoint.Hold)
 		var begun struct{ ID string }
-		if err := c.JSON(t.Context(), &begun, "migrate", g.name, "--to", g.destination, "--detach"); err != nil {
+		if err := c.JSON(t.Context(), &begun, "migrate", g.name, "--to", g.destination, "--detach", "--standby=false"); err != nil {
 			t.Fatal(err)
 		}
 		if err := trap.Wait(t.Context()); err != nil {
