@@ -166,3 +166,43 @@ FIXTURE(terminal_exclusive)
 	open_terminal(0), SYS(ioctl(slave, TIOCEXCL));
 	migration();
 }
+
+static long fill_terminal(int fd, long size)
+{
+	static const char text[1792] = "x";
+	long sum = 0, n;
+
+	for (int idle = 0; idle < 20; idle++, usleep(5000))
+		while ((n = write(fd, text, size)) > 0)
+			sum += n;
+	return sum;
+}
+
+static long empty_terminal(int fd)
+{
+	char text[4096];
+	long sum = 0, n;
+
+	while ((n = read(fd, text, sizeof text)) > 0)
+		sum += n;
+	return sum;
+}
+
+/* The small buffers that it has used before are exempt from the kernel's limit. */
+CASE(used_terminal_holds_more)
+{
+	struct termios raw = {};
+	long held[2];
+	int ends[2];
+
+	cfmakeraw(&raw);
+	SYS(openpty(&ends[0], &ends[1], NULL, &raw, NULL));
+	SYS(fcntl(ends[0], F_SETFL, O_NONBLOCK) | fcntl(ends[1], F_SETFL, O_NONBLOCK));
+	for (int i = 0; i < 2; i++) {
+		fill_terminal(ends[i], 256), empty_terminal(ends[!i]);
+		held[i] = fill_terminal(ends[i], 1792);
+		held[i] += fill_terminal(ends[i], 256);
+	}
+	migration();
+	CHECK(empty_terminal(ends[1]) == held[0] && empty_terminal(ends[0]) == held[1]);
+}
