@@ -181,8 +181,12 @@ func TestChangedSleepersAreDumpedAgain(t *testing.T) {
 	}
 }
 
-func TestSignalsDuringTheDumpAhead(t *testing.T) {
-	g := newGated(t, "signalled_meanwhile")
+func TestSignalsDuringTheDumpAhead(t *testing.T) { disturbDumpAhead(t, "signalled_meanwhile") }
+
+func TestExecDuringTheDumpAhead(t *testing.T) { disturbDumpAhead(t, "exec_meanwhile") }
+
+func disturbDumpAhead(t *testing.T, fixture string) {
+	g := newGated(t, fixture)
 	freezing := g.trap(g.node, failpoint.Journal("source", "freezing").Before(), failpoint.Hold)
 	defer freezing.Release()
 	go func() {

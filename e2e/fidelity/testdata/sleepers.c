@@ -482,6 +482,39 @@ FIXTURE(signalled_meanwhile)
 }
 
 /* It is alone, and says so if its call ends. */
+static void *exec_when_woken(void *unused)
+{
+	doze();
+	execl("/bin/true", "true", NULL);
+	_exit(1);
+}
+
+/* An exec waits until the tracer has reaped the other threads, and keeps it from seizing any more. */
+FIXTURE(exec_meanwhile)
+{
+	char thread[32];
+	int status;
+
+	CHILD();
+	SLEEPER(
+		for (int i = 0; i < 800; i++)
+			CHECK(!pthread_create(&(pthread_t){ 0 }, NULL, i < 799 ? (void *(*)(void *))(void *)pause : exec_when_woken, NULL));
+		pause());
+	while (!strstr(of(sleeper, "status"), "Threads:\t801\n"))
+		usleep(10000);
+	snprintf(thread, sizeof thread, "task/%d/stat", sleeper + 5);
+	tell("asleep");
+	while (access("/gate/open", F_OK))
+		;
+	tell("changed");
+	while (strrchr(of(sleeper, thread), ')')[2] != 't')
+		;
+	put(bell[1], ".");
+	CHECK(waitpid(sleeper, &status, 0) == sleeper && !status);
+	tell("signalled");
+	migration();
+}
+
 FIXTURE(alone_in_epoll)
 {
 	dprintf(1, "ready\n");
