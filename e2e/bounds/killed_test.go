@@ -138,25 +138,34 @@ func traced(ct cluster.Container) map[int]int {
 
 // A restored process is killed, as by the OOM killer, while it compiles its seccomp filters. CRIU and all others wait for it then.
 func TestProcessThatDiesLateInTheRestoreLeavesNoneHeld(t *testing.T) {
-	ctx, ct := guest(t)
-	harness.Check(t, multiply.Make(ctx, c, "guest", "filter_instructions", 500000))
-	result := begin(ctx, "migrate", "guest", "--to", "n2")
-	for killed := false; !killed; time.Sleep(time.Millisecond) {
-		if len(result) > 0 || ctx.Err() != nil {
-			t.Fatal("no process was seen with a part of its filters")
-		}
-		for pid, filters := range traced(ct) {
-			if !killed && filters > 1 && filters < 6 {
-				killed = unix.Kill(pid, unix.SIGKILL) == nil
+	for _, standby := range []bool{false, true} {
+		t.Run(fmt.Sprint("standby=", standby), func(t *testing.T) {
+			ctx, ct := guest(t)
+			harness.Check(t, multiply.Make(ctx, c, "guest", "filter_instructions", 500000))
+			result := begin(ctx, "migrate", "guest", "--to", "n2", fmt.Sprint("--standby=", standby))
+			for killed := false; !killed; time.Sleep(time.Millisecond) {
+				if len(result) > 0 || ctx.Err() != nil {
+					t.Fatal("no process was seen with a part of its filters")
+				}
+				for pid, filters := range traced(ct) {
+					if !killed && filters > 1 && filters < 6 {
+						killed = unix.Kill(pid, unix.SIGKILL) == nil
+					}
+				}
 			}
-		}
-	}
-	if r := <-result; r.Code == 0 || strings.Contains(r.Stderr, "deadline") {
-		t.Errorf("the migration has not noticed: %+v", r)
-	}
-	harness.Await(t, ctx, "the guest runs", func() error { _, err := c.Must(ctx, "exec", "guest", "--", "true"); return err })
-	if held := traced(ct); len(held) > 0 {
-		t.Errorf("still traced: %v", held)
+			r := <-result
+			noticed := r.Code != 0 && !strings.Contains(r.Stderr, "deadline")
+			if standby { // it was a twin, and the move goes on without
+				noticed = r.Code == 0 && strings.Contains(r.Stdout, "none: criu restore")
+			}
+			if !noticed {
+				t.Errorf("the migration has not noticed: %+v", r)
+			}
+			harness.Await(t, ctx, "the guest runs", func() error { _, err := c.Must(ctx, "exec", "guest", "--", "true"); return err })
+			if held := traced(ct); len(held) > 0 {
+				t.Errorf("still traced: %v", held)
+			}
+		})
 	}
 }
 
