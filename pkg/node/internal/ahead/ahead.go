@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
@@ -28,10 +29,10 @@ const (
 	stepDump failpoint.Step = "host.ahead-dump"
 )
 
-// Resting returns those of some processes whose threads all sleep in calls that can be made again.
+// Resting returns those of some processes whose threads all sleep in calls that can be made again, and are few enough to be stopped.
 func Resting(pids []int) (resting []int) {
 	for _, pid := range pids {
-		if rests(proc.Threads(pid)) {
+		if tids := proc.Threads(pid); !cgroup.Crowded(pid, len(tids)) && rests(tids) {
 			resting = append(resting, pid)
 		}
 	}
