@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,6 +42,17 @@ func work(o order, stdin io.Reader, stdout io.Writer) (string, error) {
 		runtime.KeepAlive(kept)
 	case "allocate":
 		runtime.KeepAlive(make([]byte, o.Bytes))
+	case "collect": // with no memory left
+		debug.SetGCPercent(-1)
+		kept := make([]*[8]*int, 1<<18)
+		runtime.GC()
+		for i := range kept {
+			kept[i] = new([8]*int)
+		}
+		lower(syscall.RLIMIT_DATA, 1)
+		runtime.GC()
+		runtime.KeepAlive(kept)
+		return "", own.memoryError() // it has needed none
 	case "spin":
 		for {
 			runtime.Gosched()
@@ -88,6 +100,7 @@ func TestProcessIsLimited(t *testing.T) {
 		{t.Context(), order{"keep", limit + 1<<20}, "more memory than is allowed (512 MiB)"},
 		{WithMemory(t.Context(), 1<<30), order{"keep", limit + 1<<20}, "<nil>"},
 		{t.Context(), order{"allocate", 4 << 30}, "more memory than is allowed (512 MiB)"},
+		{t.Context(), order{What: "collect"}, "more memory than is allowed (512 MiB)"},
 		{brief, order{What: "spin"}, "more CPU time"},
 		{brief, order{What: "spin in a program"}, "CPU time limit exceeded"},
 		{t.Context(), order{What: "panic"}, "a library's fault"},
