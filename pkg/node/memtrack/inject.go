@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/ptrace"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
@@ -84,7 +84,7 @@ func stopAll(pid int) (held []int, anew bool, err error) {
 			return held, anew, nil
 		}
 		before, from := blocked.Observe(fresh), len(held)
-		if before.Lingering() != 0 || cgroup.Crowded(pid, len(fresh)) {
+		if before.Lingering() != 0 || cglimit.Crowded(pid, len(fresh)) {
 			return held, anew, ptrace.ErrBusy
 		}
 		fresh = slices.DeleteFunc(fresh, func(tid int) bool {

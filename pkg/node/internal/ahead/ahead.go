@@ -19,7 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
@@ -32,7 +32,7 @@ const (
 // Resting returns those of some processes whose threads all sleep in calls that can be made again, and are few enough to be stopped.
 func Resting(pids []int) (resting []int) {
 	for _, pid := range pids {
-		if tids := proc.Threads(pid); !cgroup.Crowded(pid, len(tids)) && rests(tids) {
+		if tids := proc.Threads(pid); !cglimit.Crowded(pid, len(tids)) && rests(tids) {
 			resting = append(resting, pid)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package cglimit sets the cgroup limits that name a host's own CPUs and disks, on v1 and v2.
+// Package cglimit sets the cgroup limits that name a host's own CPUs and disks, and judges CPU quotas, on v1 and v2.
 package cglimit
 
 import (

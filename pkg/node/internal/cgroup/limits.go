@@ -49,7 +49,7 @@ func Resources(s cluster.Spec) *cgroups.Resources {
 
 const (
 	CPUPeriod   = 100000 // microseconds
-	MinCPUQuota = 1000   // microseconds; the kernel takes no less
+	MinCPUQuota = cglimit.MinCPUQuota
 )
 
 // CPUMilli is the stricter of the promise and the limit; 0 means no limit.

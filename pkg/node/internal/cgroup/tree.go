@@ -15,12 +15,13 @@ import (
 	"github.com/opencontainers/cgroups/manager"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 const (
 	// Mount is where the hierarchies are.
-	Mount = "/sys/fs/cgroup"
+	Mount = cglimit.Mount
 
 	// Delegated is the subtree that systemd delegates to the agent through vzcluster-containers.service.
 	Delegated = "machine.slice/vzcluster-containers.service"

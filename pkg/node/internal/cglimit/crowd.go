@@ -1,4 +1,4 @@
-package cgroup
+package cglimit
 
 import (
 	"fmt"
@@ -6,6 +6,11 @@ import (
 	"path/filepath"
 
 	"github.com/opencontainers/cgroups"
+)
+
+const (
+	Mount       = "/sys/fs/cgroup"
+	MinCPUQuota = 1000 // microseconds; the kernel takes no less
 )
 
 // wakeCost is the CPU time that a thread needs in each period to get on when all wake together, in microseconds.
@@ -30,7 +35,7 @@ func hasQuotaBelow(mount, path, file string, need int64) bool {
 	for path = filepath.Join("/", path); ; path = filepath.Dir(path) {
 		text, _ := os.ReadFile(filepath.Join(mount, path, file)) // it lacks the controller
 		var quota int64
-		if _, err := fmt.Sscan(string(text), &quota); err == nil && quota != Unlimited && quota < need {
+		if _, err := fmt.Sscan(string(text), &quota); err == nil && quota > 0 && quota < need {
 			return true
 		}
 		if path == "/" {
