@@ -46,7 +46,7 @@ func abortUnderFreeze(t *testing.T, g *guest) {
 	to.arm(t, "target.restore.before", "fail")
 	from.arm(t, "source.thaw.before", "fail")
 	retry := from.arm(t, "host.thaw.before", "hold")
-	migrate := spawn(t, l.path("abort.log"), l.ctl, "migrate", g.ctid, "--to", to.name)
+	migrate := spawn(t, l.path("abort.log"), l.ctl, "migrate", g.ctid, "--to", to.name, "--standby=false") // twins have a thaw of their own
 	eventually(t, "migrate shows the failed cleanup", func() bool {
 		if migrate.exited() {
 			t.Fatal(migrate.output())
