@@ -481,7 +481,6 @@ FIXTURE(signalled_meanwhile)
 		CHECK(waitpid(all[i], &status, 0) == all[i] && WIFEXITED(status) && WEXITSTATUS(status) == (i % 4 == 3));
 }
 
-/* It is alone, and says so if its call ends. */
 static void *exec_when_woken(void *unused)
 {
 	doze();
@@ -515,6 +514,7 @@ FIXTURE(exec_meanwhile)
 	migration();
 }
 
+/* It is alone, and says so if its call ends. */
 FIXTURE(alone_in_epoll)
 {
 	dprintf(1, "ready\n");
