@@ -92,7 +92,7 @@ func TestTwinsAreMadeAnew(t *testing.T) {
 		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_directory": "no regular file", "orphan": "in another session",
 		"renamed_program": "reg_file_entry.name has changed", "many_removals": "6000 changes", "small_files": "800 new pages",
 		"fifo_without_readers": "lost its readers", "renamed_mapped_lock": "mapped-locks", "unlocked_mapping": "would lock", "continued_child": "task_core_entry has changed",
-		"dead_peer": "unix_sk_entry.peer has changed",
+		"dead_peer": "unix_sk_entry.peer has changed", "sysctl": "sysctls", "new_sysctl_files": "the state of the kind",
 	} {
 		t.Run(fixture, func(t *testing.T) {
 			m := newTwinned(t, []string{"unfit_" + fixture}).changeAfterTheEarlyDump()

@@ -27,7 +27,7 @@ func TestKernelUpgrade(t *testing.T) {
 	l.boot(debian12)
 	g.do(t, "start")
 	g.systemRunning(t)
-	check(t, "BPF reads pipes and seccomp filters of Linux 6.1", passes("TestPipe"))
+	check(t, "BPF reads pipes, seccomp filters and sysctls of Linux 6.1", passes("TestPipe", "TestSysctls"))
 	c := g.connect(t)
 	check(t, "a rolling upgrade from Linux 6.1 to 6.12 keeps the systemd guest's connection", func(t *testing.T) {
 		// The command asks this test for the reboot, because only QEMU can change the kernel.
@@ -53,5 +53,5 @@ func TestKernelUpgrade(t *testing.T) {
 		c.alive(t)
 	})
 	check(t, "the systemd guest works after its move from Linux 6.1 to 6.12", g.systemdWorks)
-	check(t, "BPF reads pipes, seccomp filters and sleepers of Linux 6.12", passes("TestPipe", "TestTripwires", "TestSettings"))
+	check(t, "BPF reads pipes, seccomp filters, sysctls and sleepers of Linux 6.12", passes("TestPipe", "TestSysctls", "TestTripwires", "TestSettings"))
 }

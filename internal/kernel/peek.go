@@ -35,9 +35,14 @@ func loadPeeker() (peeker, error) {
 	code := append(asm.Instructions{
 		asm.Mov.Reg(asm.R6, asm.R1), asm.FnGetCurrentTask.Call(), asm.LoadMem(asm.R7, asm.R6, 0, asm.DWord), asm.JEq.Imm(asm.R7, int32(ownTask), "done"),
 	}, Read(asm.R0, asm.R7, 0, asm.DWord)...)
-	code = append(code, asm.StoreMem(asm.R6, 0, asm.R0, asm.DWord).WithSymbol("done"), asm.Mov.Imm(asm.R0, 0), asm.Return())
-	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_peek", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, Instructions: code, License: license})
+	p, err := callable("vz_peek", append(code, asm.StoreMem(asm.R6, 0, asm.R0, asm.DWord).WithSymbol("done")))
 	return peeker{p}, err
+}
+
+// callable loads a program for [run]. It ends at the symbol "exit".
+func callable(name string, code asm.Instructions) (*ebpf.Program, error) {
+	code = append(code, asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return())
+	return ebpf.NewProgram(&ebpf.ProgramSpec{Name: name, Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, License: license, Instructions: code})
 }
 
 // number reads a field of the structure at a. It is 0 where nothing is mapped.

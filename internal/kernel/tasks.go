@@ -34,6 +34,7 @@ type view struct {
 
 	areas     *ebpf.Program
 	noHolders error // why [OnlyHolders] fails with this kernel
+	noSysctls error // likewise, [WatchSysctls]
 }
 
 var loadView = sync.OnceValues(func() (v *view, err error) {
@@ -59,6 +60,9 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.settings = findSettings(k.spec)
 		v.layout.add(k.spec, aioFields...) // a kernel may lack asynchronous I/O
 		v.noHolders = v.findHolders(k.spec)
+		if missing := v.layout.add(k.spec, sysctlFields...); len(missing) > 0 {
+			v.noSysctls = fmt.Errorf("this kernel has no %s", strings.Join(missing, ", "))
+		}
 		return k.listTasks()
 	})
 	return v, err

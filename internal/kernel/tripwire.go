@@ -8,7 +8,6 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/link"
-	"golang.org/x/sys/unix"
 )
 
 // Tripwires count, for chosen threads, each end of a system call and each signal that is delivered. A thread that is in a call cannot reach its
@@ -65,8 +64,7 @@ func NewTripwires(threads int) (_ *Tripwires, err error) {
 		&t.glancer:    slices.Concat(readWords(v.portrait.words[:wordThreads-wordProcess], wordProcess), v.portrait.readWire(t.find)),
 		&t.fileReader: readWords(v.filePortrait.words, wordReferences),
 	} {
-		code = append(code, asm.Mov.Imm(asm.R0, 0).WithSymbol("exit"), asm.Return())
-		if *into, err = ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_portrait", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, License: license, Instructions: code}); err != nil {
+		if *into, err = callable("vz_portrait", code); err != nil {
 			return nil, err
 		}
 	}

@@ -502,6 +502,24 @@ FIXTURE(network_settings)
 	CHECK(get_option(SYS(socket(AF_INET6, SOCK_STREAM, 0)), SOL_IPV6, IPV6_V6ONLY) == 1);
 }
 
+FIXTURE(unfit_sysctl)
+{
+	early();
+	put(SYS(open("/proc/sys/net/core/somaxconn", O_WRONLY)), "777");
+	last();
+	CHECK(!system("grep -qx 777 /proc/sys/net/core/somaxconn"));
+}
+
+/* The kernel withdraws a device's files of IPv6 while its MTU is too small. */
+FIXTURE(unfit_new_sysctl_files)
+{
+	early();
+	CHECK(!system("/tools/ip link set eth0 mtu 1000 && /tools/ip link set eth0 mtu 1400 && echo 9 >/proc/sys/net/ipv6/conf/eth0/hop_limit"));
+	CHECK(!system("while ip -6 address | grep -q tentative; do usleep 100000; done"));
+	last();
+	CHECK(!system("grep -qx 9 /proc/sys/net/ipv6/conf/eth0/hop_limit"));
+}
+
 FIXTURE(unfit_closed_loopback)
 {
 	int listener = bound(SOCK_STREAM, "127.0.0.1", 700);

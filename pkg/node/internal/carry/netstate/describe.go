@@ -43,9 +43,8 @@ func Describe(g *carry.Guest, record func(subject, field, value string)) error {
 		return err
 	}
 	return g.Inside(func() error {
-		files, err := openSysctls()
-		defer closeSysctls(files)
-		for _, s := range readSysctls(files) {
+		all, err := allSysctls()
+		for _, s := range all {
 			record("network sysctls", "sysctl/"+strings.ReplaceAll(s.Name, "/", "."), s.Value)
 		}
 		return err

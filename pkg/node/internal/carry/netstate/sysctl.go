@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -30,7 +31,8 @@ type Sysctls struct {
 	Values []setting // "all" before "default" before the devices, since each can overwrite the later ones
 
 	files    []sysctlFile
-	devices  []link // whose files those are
+	watch    *kernel.Sysctls // of those files; nil: all are read under the freeze
+	devices  []link          // whose files those are
 	defaults map[string]string
 	changed  bool
 }
@@ -40,60 +42,8 @@ type setting struct {
 	Custom      bool // it differs from the source's default, so the target must accept it
 }
 
-type sysctlFile struct {
-	name string
-	fd   int
-}
-
 // Name implements [carry.Unit].
 func (*Sysctls) Name() string { return "sysctls" }
-
-// skipped are deprecated aliases, and settings that belong to the host.
-var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max"}
-
-// openSysctls opens the writable settings of the calling thread's namespace.
-func openSysctls() (files []sysctlFile, err error) {
-	err = fs.WalkDir(os.DirFS(sysctlDir), ".", func(name string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && slices.Contains(fallbackDevices, d.Name()):
-			return fs.SkipDir
-		case d.IsDir() || slices.Contains(skipped, d.Name()):
-			return nil
-		}
-		fd, err := unix.Open(sysctlDir+name, unix.O_RDWR|unix.O_CLOEXEC, 0)
-		if err == nil {
-			files = append(files, sysctlFile{name, fd})
-		} else if err != unix.EACCES {
-			return fmt.Errorf("open %s: %w", name, err)
-		}
-		return nil
-	})
-	return files, err
-}
-
-func closeSysctls(files []sysctlFile) {
-	for _, f := range files {
-		unix.Close(f.fd)
-	}
-}
-
-func readSysctls(files []sysctlFile) []setting {
-	all := make([]setting, 0, len(files))
-	buf := make([]byte, 128) // the kernel allocates and clears as much at each read
-	for _, f := range files {
-		n, err := unix.Pread(f.fd, buf, 0)
-		for n >= len(buf)-1 {
-			buf = make([]byte, 4*len(buf))
-			n, err = unix.Pread(f.fd, buf, 0)
-		}
-		if err == nil { // an unset stable_secret cannot be read
-			all = append(all, setting{Name: f.name, Value: string(buf[:n])})
-		}
-	}
-	return all
-}
 
 var defaultsCache struct {
 	sync.Mutex
@@ -114,9 +64,8 @@ func (u *Sysctls) Prepare() error {
 			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 				return os.NewSyscallError("unshare", err)
 			}
-			files, err := openSysctls()
-			defer closeSysctls(files)
-			for _, s := range readSysctls(files) {
+			all, err := allSysctls()
+			for _, s := range all {
 				values[s.Name], values[toDevice.Replace(s.Name)] = s.Value, s.Value
 			}
 			return err
@@ -131,45 +80,67 @@ func (u *Sysctls) Prepare() error {
 	return nil
 }
 
-// Arm opens the files, which takes several times as long as reading them.
+// Arm opens and reads the files. Save then reads only those for which the kernel does not vouch.
 func (u *Sysctls) Arm(g *carry.Guest) error {
-	g.Defer(func() { closeSysctls(u.files); u.files = nil })
-	return errors.Join(u.Prepare(), u.open(g))
-}
-
-// open does nothing unless a device has come, gone or been renamed.
-func (u *Sysctls) open(g *carry.Guest) error {
-	all, err := links(g)
-	if err != nil || slices.EqualFunc(all, u.devices, func(a, b link) bool { return a.index == b.index && a.Name == b.Name }) {
+	g.Defer(u.close)
+	if err := errors.Join(u.Prepare(), u.read(g)); err != nil {
 		return err
 	}
+	ahead := make([]kernel.Sysctl, len(u.files))
+	for i, f := range u.files {
+		u.files[i].ahead, ahead[i] = f.text, kernel.Sysctl{FD: f.fd, Text: f.text}
+	}
+	u.watch, _ = kernel.WatchSysctls(ahead) // without it they are read again
+	return nil
+}
+
+func (u *Sysctls) close() {
 	closeSysctls(u.files)
-	u.devices = all
-	return g.Inside(func() (err error) {
-		u.files, err = openSysctls()
+	u.files, u.devices, u.watch = nil, nil, nil
+}
+
+// read brings the files up to date. It opens them only if the kernel has other ones now, since that takes several times as long as reading them.
+func (u *Sysctls) read(g *carry.Guest) error {
+	all, err := links(g)
+	if err != nil {
+		return err
+	}
+	current := slices.EqualFunc(all, u.devices, func(a, b link) bool { return a.index == b.index && a.Name == b.Name })
+	var holds []bool
+	if u.watch != nil {
+		holds = u.watch.Verify()
+		current = current && holds != nil
+	}
+	return g.Inside(func() (err error) { // some handlers look at the reader's namespace
+		if current && readSysctls(u.files, holds) {
+			return nil
+		}
+		u.close()
+		if u.files, err = openSysctls(); err == nil {
+			u.devices = all
+			readSysctls(u.files, nil) // one that has gone already has no value
+		}
 		return err
 	})
 }
 
 // Save implements [carry.Saver].
 func (u *Sysctls) Save(g *carry.Guest) error {
-	if err := u.open(g); err != nil {
+	if err := u.read(g); err != nil {
 		return err
 	}
-	return g.Inside(func() error { // some handlers look at the reader's namespace
-		u.Values = readSysctls(u.files)
-		for i, s := range u.Values {
-			standard, known := u.defaults[s.asEth0()]
-			u.Values[i].Custom = s.Value != standard && (known || path.Base(s.Name) == "stable_secret")
-			if s.Name == mptcp && s.Value == "0\n" { // as containers start; a target without MPTCP has no such setting
-				u.Values[i].Custom = false
-			}
-			if u.Values[i].Custom {
-				g.Require(u, "the sysctl net/"+s.Name)
-			}
+	u.Values = settingsOf(u.files)
+	for i, s := range u.Values {
+		standard, known := u.defaults[s.asEth0()]
+		u.Values[i].Custom = s.Value != standard && (known || path.Base(s.Name) == "stable_secret")
+		if s.Name == mptcp && s.Value == "0\n" { // as containers start; a target without MPTCP has no such setting
+			u.Values[i].Custom = false
 		}
-		return nil
-	})
+		if u.Values[i].Custom {
+			g.Require(u, "the sysctl net/"+s.Name)
+		}
+	}
+	return nil
 }
 
 // asEth0 returns the name of the same setting of eth0, if this is one of another device.
