@@ -92,13 +92,25 @@ func TestTwinsAreMadeAnew(t *testing.T) {
 		"timer": "task_timers_entry.posix has changed", "terminal": "the image tty-info.img has changed", "deleted_directory": "no regular file", "orphan": "in another session",
 		"renamed_program": "reg_file_entry.name has changed", "many_removals": "6000 changes", "small_files": "800 new pages",
 		"fifo_without_readers": "lost its readers", "renamed_mapped_lock": "mapped-locks", "unlocked_mapping": "would lock", "continued_child": "task_core_entry has changed",
-		"dead_peer": "unix_sk_entry.peer has changed", "sysctl": "sysctls", "new_sysctl_files": "the state of the kind",
+		"dead_peer": "unix_sk_entry.peer has changed", "sysctl": "sysctls",
 	} {
 		t.Run(fixture, func(t *testing.T) {
 			m := newTwinned(t, []string{"unfit_" + fixture}).changeAfterTheEarlyDump()
 			if why := misfits(t, m); len(why) != 1 || !strings.Contains(why[0], want) || m.Stats.Twins == 0 {
 				t.Errorf("%d twins (%s); those before did not fit: %q, want %q", m.Stats.Twins, m.Stats.NoTwins, why, want)
 			}
+		})
+	}
+}
+
+func TestSysctlsChangeAfterTheReadAhead(t *testing.T) {
+	for _, fixture := range []string{"unfit_sysctl", "new_sysctl_files"} {
+		t.Run(fixture, func(t *testing.T) {
+			g := newTwinned(t, []string{fixture})
+			if r := g.migrateWith(failpoint.HostFence.Before(), failpoint.Hold, g.open, "--standby=false"); r.Code != 0 {
+				t.Fatalf("%+v", r)
+			}
+			g.finish(fixture)
 		})
 	}
 }

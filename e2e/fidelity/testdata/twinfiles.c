@@ -511,7 +511,7 @@ FIXTURE(unfit_sysctl)
 }
 
 /* The kernel withdraws a device's files of IPv6 while its MTU is too small. */
-FIXTURE(unfit_new_sysctl_files)
+FIXTURE(new_sysctl_files)
 {
 	early();
 	CHECK(!system("/tools/ip link set eth0 mtu 1000 && /tools/ip link set eth0 mtu 1400 && echo 9 >/proc/sys/net/ipv6/conf/eth0/hop_limit"));
