@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 )
 
-// From an open file of /proc/sys to its variable, and to the table that it was registered with. A directory is such a table too.
+// From an open file of /proc/sys to its variable, and to the table that it was registered with.
 const (
 	sysctlEntry   Field = "proc_inode.sysctl_entry"
 	sysctlData    Field = "ctl_table.data"
@@ -23,12 +23,9 @@ const (
 	sysctlHandler Field = "ctl_table.proc_handler"
 	sysctlHeader  Field = "proc_inode.sysctl"
 	headerEnded   Field = "ctl_table_header.unregistering"
-	headerCount   Field = "ctl_table_header.nreg" // in a directory, it counts the tables
-	headerParent  Field = "ctl_table_header.parent"
-	dirHeader     Field = "ctl_dir.header"
 )
 
-var sysctlFields = []Field{procInode, sysctlEntry, sysctlData, sysctlSize, sysctlHandler, sysctlHeader, headerEnded, headerCount, headerParent, dirHeader}
+var sysctlFields = []Field{procInode, sysctlEntry, sysctlData, sysctlSize, sysctlHandler, sysctlHeader, headerEnded}
 
 // plainHandlers answer a read with the numbers in the entry's variable, and look at nothing else. They differ in what a write does.
 var plainHandlers = strings.Fields(`
@@ -74,25 +71,21 @@ func WatchSysctls(files []Sysctl) (*Sysctls, error) {
 		if entry == 0 || table == 0 {
 			return nil, fmt.Errorf("descriptor %d is no sysctl", f.FD)
 		}
-		const mostBytes, mostDepth = 32, 16
+		const mostBytes = 32
 		if size := r.along(entry, sysctlSize); size <= mostBytes && slices.Contains(r.plain, r.along(entry, sysctlHandler)) {
 			// A variable may have changed since the read, so its bytes count only if they spell the text.
 			if variable := s.add(r.along(entry, sysctlData), int(size)); spells(variable.was, f.Text) {
 				s.variables[i] = variable
 			}
 		}
-		for depth := 0; table != 0 && depth < mostDepth && !slices.Contains(tables, table); depth++ {
+		if !slices.Contains(tables, table) {
 			tables = append(tables, table)
-			if table = r.along(table, headerParent); table != 0 {
-				table += address(r.layout[dirHeader].offset)
-			}
 		}
 	}
 	for _, table := range tables {
-		ended, count := r.layout[headerEnded], r.layout[headerCount]
-		registered := s.add(table+address(ended.offset), int(ended.size))
-		clear(registered.was)
-		s.tables = append(s.tables, registered, s.add(table+address(count.offset), int(count.size)))
+		ended := s.add(table+address(r.layout[headerEnded].offset), int(r.layout[headerEnded].size))
+		clear(ended.was)
+		s.tables = append(s.tables, ended)
 	}
 	return s, nil
 }
@@ -127,8 +120,11 @@ func spells(variable []byte, line string) bool {
 	return true
 }
 
-// Verify tells for each file whether its text holds. It is nil if a table has come or gone, as with a device or a module; then some files may be stale.
+// Verify tells for each file whether its text holds. It is nil if the kernel has withdrawn one of them, or if s is nil.
 func (s *Sysctls) Verify() (holds []bool) {
+	if s == nil {
+		return nil
+	}
 	memory := make([]byte, 0, 8*len(s.words))
 	for part := range slices.Chunk(s.words, batchWords) {
 		var batch [batchWords]uint64

@@ -53,12 +53,8 @@ func TestSysctls(t *testing.T) {
 	device := &netlink.Veth{LinkAttrs: netlink.NewLinkAttrs(), PeerName: "peer"}
 	device.Name, want = "eth0", nil
 	check(t, netlink.LinkAdd(device))
-	check(t, netlink.LinkSetMTU(device, 1000)) // too small for IPv6
-	s = watch("ipv6/conf/all/forwarding")
-	check(t, netlink.LinkSetMTU(device, 1500))
-	verify("a new table")
 	s = watch("ipv6/conf/eth0/forwarding")
-	check(t, netlink.LinkSetMTU(device, 1000))
+	check(t, netlink.LinkSetMTU(device, 1000)) // too small for IPv6
 	check(t, netlink.LinkSetMTU(device, 1500))
 	verify("a table in the place of another")
 

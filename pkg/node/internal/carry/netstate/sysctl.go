@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -30,9 +29,7 @@ const (
 type Sysctls struct {
 	Values []setting // "all" before "default" before the devices, since each can overwrite the later ones
 
-	files    []sysctlFile
-	watch    *kernel.Sysctls // of those files; nil: all are read under the freeze
-	devices  []link          // whose files those are
+	tree     sysctlTree
 	defaults map[string]string
 	changed  bool
 }
@@ -80,56 +77,27 @@ func (u *Sysctls) Prepare() error {
 	return nil
 }
 
-// Arm opens and reads the files. Save then reads only those for which the kernel does not vouch.
+// Arm reads ahead, so that Save has little more to do than verify.
 func (u *Sysctls) Arm(g *carry.Guest) error {
-	g.Defer(u.close)
-	if err := errors.Join(u.Prepare(), u.read(g)); err != nil {
+	g.Defer(u.tree.close)
+	if err := u.Prepare(); err != nil {
 		return err
 	}
-	ahead := make([]kernel.Sysctl, len(u.files))
-	for i, f := range u.files {
-		u.files[i].ahead, ahead[i] = f.text, kernel.Sysctl{FD: f.fd, Text: f.text}
+	err := g.Inside(u.tree.open)
+	if errors.Is(err, errSysctlsChange) { // the container runs; Save opens them again
+		u.tree.close()
+		return nil
 	}
-	u.watch, _ = kernel.WatchSysctls(ahead) // without it they are read again
-	return nil
-}
-
-func (u *Sysctls) close() {
-	closeSysctls(u.files)
-	u.files, u.devices, u.watch = nil, nil, nil
-}
-
-// read brings the files up to date. It opens them only if the kernel has other ones now, since that takes several times as long as reading them.
-func (u *Sysctls) read(g *carry.Guest) error {
-	all, err := links(g)
-	if err != nil {
-		return err
-	}
-	current := slices.EqualFunc(all, u.devices, func(a, b link) bool { return a.index == b.index && a.Name == b.Name })
-	var holds []bool
-	if u.watch != nil {
-		holds = u.watch.Verify()
-		current = current && holds != nil
-	}
-	return g.Inside(func() (err error) { // some handlers look at the reader's namespace
-		if current && readSysctls(u.files, holds) {
-			return nil
-		}
-		u.close()
-		if u.files, err = openSysctls(); err == nil {
-			u.devices = all
-			readSysctls(u.files, nil) // one that has gone already has no value
-		}
-		return err
-	})
+	u.tree.startWatch()
+	return err
 }
 
 // Save implements [carry.Saver].
 func (u *Sysctls) Save(g *carry.Guest) error {
-	if err := u.read(g); err != nil {
+	if err := g.Inside(u.tree.refresh); err != nil {
 		return err
 	}
-	u.Values = settingsOf(u.files)
+	u.Values = u.tree.settings()
 	for i, s := range u.Values {
 		standard, known := u.defaults[s.asEth0()]
 		u.Values[i].Custom = s.Value != standard && (known || path.Base(s.Name) == "stable_secret")

@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
@@ -58,6 +61,7 @@ func TestSysctlsThatChangeAfterTheReadAhead(t *testing.T) {
 		"likewise, unwatched":     {after: func() error { return errors.Join(setMTUs(1000, 1500), write("ipv6/conf/eth0/hop_limit", "9")) }, unwatched: true},
 		"IPv6 goes":               {after: func() error { return setMTUs(1000) }},
 		"IPv6 comes":              {before: func() error { return setMTUs(1000) }, after: func() error { return setMTUs(1500) }},
+		"IPv6 comes, unwatched":   {before: func() error { return setMTUs(1000) }, after: func() error { return setMTUs(1500) }, unwatched: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inUse(t, func(g *carry.Guest) error {
@@ -72,12 +76,42 @@ func TestSysctlsThatChangeAfterTheReadAhead(t *testing.T) {
 					return err
 				}
 				if c.unwatched {
-					u.watch = nil
+					u.tree.watch = nil
 				}
 				return saves(t, g, &u, name)
 			})
 		})
 	}
+}
+
+func TestSysctlFilesThatComeAndGoDuringTheReadAhead(t *testing.T) {
+	inUse(t, func(g *carry.Guest) error {
+		outside, err := netlink.NewHandle(unix.NETLINK_ROUTE) // its socket stays in this namespace
+		if err != nil {
+			return err
+		}
+		defer outside.Close()
+		l, err := outside.LinkByName(device)
+		for round := 0; round < 12 && err == nil; round++ {
+			var u Sysctls
+			var over atomic.Bool
+			toggled := make(chan error)
+			go func() {
+				var err error
+				for !over.Load() && err == nil {
+					err = outside.LinkSetMTU(l, 1000)
+					time.Sleep(time.Duration(round) * time.Millisecond)
+					err = errors.Join(err, outside.LinkSetMTU(l, 1500))
+				}
+				toggled <- err
+			}()
+			err = u.Arm(g)
+			over.Store(true)
+			err = errors.Join(err, <-toggled, saves(t, g, &u, "changes of the MTU"))
+			u.tree.close()
+		}
+		return err
+	})
 }
 
 // Each setting of this kernel that is taken on trust gets another value, and then its first one again.
@@ -87,11 +121,11 @@ func TestEveryWatchedSysctlIsFollowed(t *testing.T) {
 		if err := u.Arm(g); err != nil {
 			return err
 		}
-		if u.watch == nil {
+		if u.tree.watch == nil {
 			return errors.New("the sysctls are not watched")
 		}
-		holds, changed := u.watch.Verify(), 0
-		for i, f := range slices.Clone(u.files) {
+		holds, changed := u.tree.watch.Verify(), 0
+		for i, f := range slices.Clone(u.tree.files) {
 			if !holds[i] || strings.HasSuffix(f.name, "/disable_ipv6") { // that can fail halfway
 				continue
 			}
@@ -105,15 +139,15 @@ func TestEveryWatchedSysctlIsFollowed(t *testing.T) {
 			}
 			changed++
 			for _, value := range []string{strings.Join(numbers, "\t") + "\n", f.ahead} {
-				if err := errors.Join(os.WriteFile(sysctlDir+f.name, []byte(value), 0), u.read(g)); err != nil {
+				if err := errors.Join(os.WriteFile(sysctlDir+f.name, []byte(value), 0), u.tree.refresh()); err != nil {
 					return err
 				}
-				if now, err := os.ReadFile(sysctlDir + f.name); err != nil || u.files[i].text != string(now) {
-					t.Errorf("%s is %q (%v), and was saved as %q", f.name, now, err, u.files[i].text)
+				if now, err := os.ReadFile(sysctlDir + f.name); err != nil || u.tree.files[i].text != string(now) {
+					t.Errorf("%s is %q (%v), and was saved as %q", f.name, now, err, u.tree.files[i].text)
 				}
 			}
 		}
-		if t.Logf("%d of %d were watched and changed", changed, len(holds)); 3*changed < 2*len(holds) || u.watch == nil {
+		if t.Logf("%d of %d were watched and changed", changed, len(holds)); 3*changed < 2*len(holds) || u.tree.watch == nil {
 			t.Errorf("too few are watched")
 		}
 		return saves(t, g, &u, "all writes")
@@ -127,7 +161,7 @@ func BenchmarkSysctlsUnderTheFreeze(b *testing.B) {
 				var u Sysctls
 				err := u.Arm(g)
 				if how == "read" {
-					u.watch = nil
+					u.tree.watch = nil
 				}
 				for b.Loop() && err == nil {
 					err = u.Save(g)
