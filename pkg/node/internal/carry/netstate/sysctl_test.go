@@ -155,16 +155,21 @@ func TestEveryWatchedSysctlIsFollowed(t *testing.T) {
 }
 
 func BenchmarkSysctlsUnderTheFreeze(b *testing.B) {
-	for _, how := range []string{"read", "verified"} {
+	for _, how := range []string{"only read", "unwatched", "verified"} {
 		b.Run(how, func(b *testing.B) {
-			inUse(b, func(g *carry.Guest) error {
-				var u Sysctls
-				err := u.Arm(g)
-				if how == "read" {
-					u.tree.watch = nil
+			inUse(b, func(*carry.Guest) error {
+				var tree sysctlTree
+				defer tree.close()
+				err := tree.open()
+				if how == "verified" {
+					tree.startWatch()
 				}
 				for b.Loop() && err == nil {
-					err = u.Save(g)
+					if how == "only read" { // the baseline, which misses new files
+						tree.read(nil)
+					} else {
+						err = tree.refresh()
+					}
 				}
 				return err
 			})

@@ -1,9 +1,9 @@
 package netstate
 
 import (
-	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -13,7 +13,7 @@ import (
 
 // sysctlTree has the writable settings of a network namespace open. Use it on a thread in there: some handlers look at the reader's namespace.
 type sysctlTree struct {
-	dirs  []sysctlListing
+	dirs  []sysctlListing // those that can get further entries
 	files []sysctlFile
 	watch *kernel.Sysctls // of the files; nil: all are read each time
 	stale bool            // something that was listed had gone when it was opened
@@ -35,7 +35,7 @@ type sysctlFile struct {
 // skipped are deprecated aliases, and settings that belong to the host.
 var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max"}
 
-var errSysctlsChange = errors.New("the kernel is withdrawing some sysctls of the network; try again")
+var errSysctlsChange = fmt.Errorf("the kernel is withdrawing sysctls of the network: %w", unix.ENOENT)
 
 // open opens all files anew, and reads them. Close t also after an error.
 func (t *sysctlTree) open() error {
@@ -52,9 +52,14 @@ func (t *sysctlTree) open() error {
 // openDir takes a name that is empty or ends with a slash.
 func (t *sysctlTree) openDir(dir string, buf []byte) error {
 	fd, err := unix.Open(sysctlDir+dir, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	var names []string
-	if err == nil {
-		names, err = listNames(fd, buf)
+	if err != nil {
+		return t.failed(dir, err)
+	}
+	names, err := listNames(fd, buf)
+	// A device's files come and go all at once, and a read tells that they have gone.
+	if table := path.Base(path.Dir(path.Clean(dir))); len(names) > 0 && (table == "conf" || table == "neigh") {
+		defer unix.Close(fd)
+	} else {
 		t.dirs = append(t.dirs, sysctlListing{fd, names})
 	}
 	if err != nil {
