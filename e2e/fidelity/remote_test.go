@@ -66,31 +66,49 @@ func TestStalledRemoteClients(t *testing.T) {
 	g.finish("stalled_server")
 }
 
-func TestAbortUnderLoad(t *testing.T) {
-	g := newGuest(t)
-	g.start("busy_server")
-	ctx, stop := context.WithCancel(t.Context())
+// keepAsking has clients connect, one after the other, until the function that it returns is called.
+func (g *guest) keepAsking(port int, request string, size int) (stop func()) {
+	ctx, cancel := context.WithCancel(g.t.Context())
 	var clients sync.WaitGroup
 	var served atomic.Int64
-	defer clients.Wait()
-	defer stop()
 	for range 8 {
 		clients.Go(func() {
 			for ctx.Err() == nil {
-				conn, err := g.dial(7023, "request")
+				conn, err := g.dial(port, request)
 				if err == nil {
-					err = readPattern(conn, 20000)
+					err = readPattern(conn, size)
 				}
 				if err != nil {
-					t.Error(err)
+					g.t.Error(err)
 					return
 				}
 				served.Add(1)
 			}
 		})
 	}
+	return func() {
+		cancel()
+		clients.Wait()
+		if g.t.Logf("%d connections", served.Load()); served.Load() == 0 {
+			g.t.Error("no client was served")
+		}
+	}
+}
+
+func TestAbortUnderLoad(t *testing.T) {
+	g := newGuest(t)
+	g.start("busy_server")
+	defer g.keepAsking(7023, "request", 20000)()
 	g.abort()
-	if t.Logf("%d connections", served.Load()); served.Load() == 0 {
-		t.Error("no client was served")
+}
+
+func TestTwinsOfAServerThatSpeaksFirst(t *testing.T) {
+	g := newQuietGuest(t)
+	g.start("greeting_server")
+	defer g.keepAsking(7024, "", 100)()
+	for range 3 {
+		if g.migrate(); g.lastMigration().Stats.EarlyPause == 0 {
+			t.Errorf("no early dump: %+v", g.lastMigration().Stats)
+		}
 	}
 }

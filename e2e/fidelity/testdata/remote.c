@@ -29,3 +29,20 @@ FIXTURE(busy_server)
 				put_pattern(fd, 20000);
 	migration();
 }
+
+/* It speaks first, so a client whose connection is lost only waits. */
+FIXTURE(greeting_server)
+{
+	struct pollfd listener = { bound(SOCK_STREAM, "::", 7024), POLLIN };
+	char end;
+
+	if (!fork()) {
+		signal(SIGCHLD, SIG_IGN);
+		for (int fd; poll(&listener, 1, -1); close(fd))
+			if ((fd = accept(listener.fd, NULL, NULL)) >= 0 && !fork()) {
+				put_pattern(fd, 100), shutdown(fd, SHUT_WR);
+				_exit(read(fd, &end, 1));
+			}
+	}
+	migration();
+}
