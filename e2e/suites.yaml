@@ -293,7 +293,8 @@ suites:
     load: waits
     packages: [./e2e/fidelity]
     tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestTwinsAreGivenUp, TestTwinsPayForTheirMemory, TestTwinsThatHaveSpoiledTheCopy,
-      TestTwinsWhoseThawLosesAConnection, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget, TestSysctlsChangeAfterTheReadAhead]
+      TestTwinsWhoseThawLosesAConnection, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget, TestSysctlsChangeAfterTheReadAhead,
+      TestTwinsOfAServerThatSpeaksFirst, TestSharedFilesAtTheFreeze, TestSuspendWithASharedLock]
     env: [VZCLUSTER_STANDBY=1]
     needs: [failpoints]
     guards: [pkg/node/internal/twins, third_party/criu/patches]

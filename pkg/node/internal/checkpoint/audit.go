@@ -35,16 +35,22 @@ func (e *Engine) auditUnit(b *sandbox.Box) carry.Unit {
 
 // sourceUnits returns a function that makes the units of this dump.
 func (s *Dumper) sourceUnits(b *sandbox.Box) (func() []carry.Unit, error) {
+	units := func() []carry.Unit {
+		return slices.DeleteFunc(s.units(b), func(u carry.Unit) bool {
+			_, shared := u.(*sharedUnit)
+			return shared && s.Images != "" // saved memory is restored only when the container has ended
+		})
+	}
 	switch possible := slices.Contains(s.Readers, audit.Name); {
 	case s.Audit == AuditIfPossible && !s.has(criu.FeatureHold): // a stock CRIU is known to lose some of what is compared
 	case s.Audit != 0 && possible:
-		return func() []carry.Unit { return append(s.units(b), s.auditUnit(b)) }, nil
+		return func() []carry.Unit { return append(units(), s.auditUnit(b)) }, nil
 	case s.Audit == AuditRequired:
 		return nil, cluster.Blockers{{
 			Code: "old-agent", Reason: "the target cannot audit a migration", Remedy: "install this release's vzcluster-criu and agent there, or leave out --audit",
 		}}
 	}
-	return func() []carry.Unit { return s.units(b) }, nil
+	return units, nil
 }
 
 // audit compares the held container with the source's, if the source has asked for that.

@@ -36,6 +36,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 	return withoutTurnedOff([]carry.Unit{
 		counts.Unit{Tasks: func() int { return pidsOf(b) }},
 		resourceUnit{b},
+		&sharedUnit{box: b},
 		cgtree.NewUnit(func(cluster.Container) (string, bool) { return b.CgroupTree() }),
 		mappings.NewUnit(func(cluster.Container) (uint64, error) { return cgroup.MemoryUsed(b.Cgroups) }),
 		mounts.NewUnit(func(string) (paths []string) {
@@ -132,6 +133,30 @@ type resourceUnit struct{ box *sandbox.Box }
 func (resourceUnit) Name() string { return "sandbox" }
 
 func (u resourceUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) { return u.box.Blockers(g) }
+
+// sharedUnit reports what keeps two hosts from using the same files. A program may lock one at any moment, so the freeze looks again.
+type sharedUnit struct {
+	box   *sandbox.Box
+	armed bool
+}
+
+func (*sharedUnit) Name() string { return "shared-files" }
+
+func (u *sharedUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
+	return u.box.SharedBlockers(g), nil
+}
+
+func (u *sharedUnit) Arm(*carry.Guest) error {
+	u.armed = true
+	return nil
+}
+
+func (u *sharedUnit) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
+	if !u.armed { // a check must not call it transient
+		return nil, nil
+	}
+	return u.Detect(g)
+}
 
 // guest is a container as the units see it. stable tells whether a volume's files are to keep their inode numbers.
 func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.Guest {

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/nfs"
@@ -76,44 +76,41 @@ func (b *Box) withStorageWarning(warning string) string {
 	return warning
 }
 
-func (root) blockers(b *Box, g *carry.Guest) (found []cluster.Blocker, err error) {
-	hosts, err := g.Pids()
+// SharedBlockers finds what cannot be restored while the source still stands there, frozen, on the same files.
+func (b *Box) SharedBlockers(g *carry.Guest) []cluster.Blocker {
 	for mountPoint, dir := range b.shared() {
-		if err := checkShared(dir, mountPoint, g.Init, hosts); err != nil {
-			return []cluster.Blocker{g.Stable(cluster.Blocker{Code: BlockerShared, Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy})}, nil
+		if err := cmp.Or(checkSharedLocks(g, dir, mountPoint), checkSharedSockets(dir, mountPoint, g.Init)); err != nil {
+			return []cluster.Blocker{g.Stable(cluster.Blocker{Code: BlockerShared, Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy})}
 		}
 	}
-	return nil, err
+	return nil
 }
 
 // BlockerShared is the code of what only keeps two hosts from using the same files.
 const BlockerShared = "shared-storage"
 
-// checkShared finds what can't be restored while the source still stands there, frozen, on the same files: locks that it holds, and sockets in the
-// root, which a restore makes anew. After an aborted migration the container would be left with the wrong ones.
-func checkShared(shared, mountPoint string, init int, all []int) error {
+// checkSharedLocks finds a lock, for which a restore would wait as long as the source lives.
+func checkSharedLocks(g *carry.Guest, shared, mountPoint string) error {
 	var root unix.Stat_t
 	if err := unix.Stat(shared, &root); err != nil {
 		return err
 	}
-	dev := fmt.Sprintf("%02x:%02x:", unix.Major(root.Dev), unix.Minor(root.Dev))
-	for _, pid := range all {
-		for l := range procfd.All(pid) {
-			if st := new(unix.Statx_t); l.Lockable && l.Stat(st) == nil && unix.Mkdev(st.Dev_major, st.Dev_minor) != root.Dev {
-				continue
-			}
-			b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", pid, l.FD)) // it may be closed
-			for line := range strings.Lines(string(b)) {
-				if strings.HasPrefix(line, "lock:") && strings.Contains(line, " "+dev) {
-					to, _ := os.Readlink(procfd.Direct(pid, l.FD).Name)
-					if mountPoint != "/" && !strings.HasPrefix(to, mountPoint+"/") { // elsewhere on the same file system
-						continue
-					}
-					return fmt.Errorf("process %d holds a lock on %s, which is on shared storage: the target could not take it before this host releases it", pid, to)
-				}
-			}
+	return g.EachFile(mountPoint, func(f carry.File) error {
+		if mountPoint != "/" && !strings.HasPrefix(f.Link+"/", mountPoint+"/") {
+			return nil
 		}
-	}
+		if st, err := f.Stat(); err != nil || unix.Mkdev(st.Dev_major, st.Dev_minor) != root.Dev { // closed, or in another mount
+			return nil
+		}
+		if info, _ := f.Info(); !strings.Contains(info, "\nlock:") {
+			return nil
+		}
+		return fmt.Errorf("process %d holds a lock on %s, which is on shared storage: the target could not take it before this host releases it", f.Process.PID, f.Link)
+	})
+}
+
+// checkSharedSockets finds a socket, which a restore makes anew. After an aborted migration the container would be left with the wrong one.
+func checkSharedSockets(shared, mountPoint string, init int) error {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/unix", init))
 	if err != nil {
 		return err
