@@ -8,8 +8,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -24,7 +26,8 @@ import (
 const (
 	hastyRetransMS = 4 // as often as most kernels can
 	hastySolicits  = 15000
-	untouched      = "lo" // a device with the kernel's own values; "default" is only in the host's first namespace
+	lastQuestions  = 200 * time.Millisecond // how long they go on in a device that was plugged in
+	untouched      = "lo"                   // a device with the kernel's own values; "default" is only in the host's first namespace
 )
 
 // mostNeighbours is how many a container takes along. It asks for the others when it needs them.
@@ -100,11 +103,18 @@ func introduce(h *netlink.Handle, device string, all []Neighbour) error {
 
 // Calm gives a device that was plugged in the kernel's own pace of asking for neighbours. pid is in its network namespace.
 func Calm(pid int) error {
-	ns, err := netns.GetFromPid(pid)
+	ns, h, err := enter(pid)
 	if err != nil {
-		return fmt.Errorf("network namespace of %d: %w", pid, err)
+		return err
 	}
 	defer ns.Close()
+	defer h.Close()
+	// At that pace the kernel would give up an open question without asking again, and with it the half-open connections to that neighbour.
+	for end := time.Now().Add(lastQuestions); time.Now().Before(end); time.Sleep(hastyRetransMS * time.Millisecond) {
+		if all, _ := h.NeighList(0, netlink.FAMILY_ALL); !slices.ContainsFunc(all, func(n netlink.Neigh) bool { return n.State&netlink.NUD_INCOMPLETE != 0 }) {
+			break
+		}
+	}
 	return within(ns, func() error {
 		var errs []error
 		for _, family := range []string{"ipv4", "ipv6"} {
