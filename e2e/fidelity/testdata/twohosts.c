@@ -47,16 +47,38 @@ FIXTURE(shared_directory_lock)
 	CHECK(flock(SYS(open("/gate", O_RDONLY)), LOCK_EX | LOCK_NB));
 }
 
-FIXTURE(shared_socket)
+FIXTURE(lock_in_a_second_mount)
 {
-	struct sockaddr_un address = { AF_UNIX, "/gate/socket" };
+	int fd;
+
+	early();
+	CHECK(!system("mkdir /data /gate/part && mount --bind /gate/part /data"));
+	fd = locked(SYS(open("/data/file", O_RDWR | O_CREAT, 0600)));
+	last();
+	still_locked(fd);
+}
+
+static void listen_in(const char *directory)
+{
+	struct sockaddr_un address = { AF_UNIX, "a b" };
 	int listener = SYS(socket(AF_UNIX, SOCK_STREAM, 0));
 
 	early();
+	SYS(chdir(directory));
 	SYS(bind(listener, (void *)&address, sizeof address));
 	SYS(listen(listener, 1));
 	last();
 	SYS(connect(SYS(socket(AF_UNIX, SOCK_STREAM, 0)), (void *)&address, sizeof address));
+}
+
+FIXTURE(shared_socket) { listen_in("/gate"); }
+
+FIXTURE(local_lock_and_socket)
+{
+	int fd = locked(SYS(open("file", O_RDWR | O_CREAT, 0600)));
+
+	listen_in(".");
+	still_locked(fd);
 }
 
 FIXTURE(lock_in_the_root)

@@ -35,12 +35,7 @@ func (e *Engine) auditUnit(b *sandbox.Box) carry.Unit {
 
 // sourceUnits returns a function that makes the units of this dump.
 func (s *Dumper) sourceUnits(b *sandbox.Box) (func() []carry.Unit, error) {
-	units := func() []carry.Unit {
-		return slices.DeleteFunc(s.units(b), func(u carry.Unit) bool {
-			_, shared := u.(*sharedUnit)
-			return shared && s.Images != "" // saved memory is restored only when the container has ended
-		})
-	}
+	units := func() []carry.Unit { return s.dumpUnits(b, s.Images != "") }
 	switch possible := slices.Contains(s.Readers, audit.Name); {
 	case s.Audit == AuditIfPossible && !s.has(criu.FeatureHold): // a stock CRIU is known to lose some of what is compared
 	case s.Audit != 0 && possible:

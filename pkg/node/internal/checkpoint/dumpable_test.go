@@ -66,7 +66,7 @@ func TestBlockersOfABusyContainer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found, err := carry.Check(t.Context(), g, []carry.Unit{work, &sharedUnit{box: b}, &dumpable{func(string) int { return sessions }}, &files.Unlinked{}}, 0)
+	found, err := carry.Check(t.Context(), g, []carry.Unit{work, sharedUnit{b}, &dumpable{func(string) int { return sessions }}, &files.Unlinked{}}, 0)
 	for _, code := range []string{cluster.BlockerSession, "shared-storage", "deleted-file"} {
 		if !slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Code == code }) {
 			t.Errorf("%s is not among %+v (%v)", code, []cluster.Blocker(found), err)

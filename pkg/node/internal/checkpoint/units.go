@@ -36,7 +36,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 	return withoutTurnedOff([]carry.Unit{
 		counts.Unit{Tasks: func() int { return pidsOf(b) }},
 		resourceUnit{b},
-		&sharedUnit{box: b},
+		sharedUnit{b},
 		cgtree.NewUnit(func(cluster.Container) (string, bool) { return b.CgroupTree() }),
 		mappings.NewUnit(func(cluster.Container) (uint64, error) { return cgroup.MemoryUsed(b.Cgroups) }),
 		mounts.NewUnit(func(string) (paths []string) {
@@ -134,28 +134,31 @@ func (resourceUnit) Name() string { return "sandbox" }
 
 func (u resourceUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) { return u.box.Blockers(g) }
 
-// sharedUnit reports what keeps two hosts from using the same files. A program may lock one at any moment, so the freeze looks again.
-type sharedUnit struct {
-	box   *sandbox.Box
-	armed bool
-}
+// sharedUnit reports what keeps two hosts from using the same files.
+type sharedUnit struct{ box *sandbox.Box }
 
-func (*sharedUnit) Name() string { return "shared-files" }
+func (sharedUnit) Name() string { return "shared-files" }
 
-func (u *sharedUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
+func (u sharedUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	return u.box.SharedBlockers(g), nil
 }
 
-func (u *sharedUnit) Arm(*carry.Guest) error {
-	u.armed = true
-	return nil
+// sharedWaiter takes the place of sharedUnit once a migration has passed its check: a program may lock a file at any moment, and briefly.
+type sharedWaiter struct{ box *sandbox.Box }
+
+func (sharedWaiter) Name() string { return sharedUnit{}.Name() }
+
+func (u sharedWaiter) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
+	return u.box.SharedBlockers(g), nil
 }
 
-func (u *sharedUnit) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
-	if !u.armed { // a check must not call it transient
-		return nil, nil
+// dumpUnits are the units for a dump. saved: it is restored only when the container has ended.
+func (e *Engine) dumpUnits(b *sandbox.Box, saved bool) []carry.Unit {
+	all := slices.DeleteFunc(e.units(b), func(u carry.Unit) bool { _, is := u.(sharedUnit); return is })
+	if saved {
+		return all
 	}
-	return u.Detect(g)
+	return append(all, sharedWaiter{b})
 }
 
 // guest is a container as the units see it. stable tells whether a volume's files are to keep their inode numbers.
