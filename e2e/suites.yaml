@@ -294,7 +294,7 @@ suites:
     packages: [./e2e/fidelity]
     tests: [TestTwinsAreUpdated, TestTwinsAreMadeAnew, TestTwinsAreGivenUp, TestTwinsPayForTheirMemory, TestTwinsThatHaveSpoiledTheCopy,
       TestTwinsWhoseThawLosesAConnection, TestFaultsOfTwins, TestTwinsAfterARestartOfTheTarget, TestSysctlsChangeAfterTheReadAhead,
-      TestTwinsOfAServerThatSpeaksFirst, TestSharedFilesAtTheFreeze, TestSuspendWithASharedLock]
+      TestTwinsOfAServerThatSpeaksFirst, TestSharedFilesAtTheFreeze, TestHalfOpenConnectionBehindRules]
     env: [VZCLUSTER_STANDBY=1]
     needs: [failpoints]
     guards: [pkg/node/internal/twins, third_party/criu/patches]

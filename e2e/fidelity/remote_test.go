@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
 // dial connects from the lab's client host.
@@ -111,4 +114,44 @@ func TestTwinsOfAServerThatSpeaksFirst(t *testing.T) {
 			t.Errorf("no early dump: %+v", g.lastMigration().Stats)
 		}
 	}
+}
+
+// halfOpen returns a connection that the client takes for established, and whose SYN-ACK was sent again. The guest loses the end of the handshake.
+func (g *guest) halfOpen() net.Conn {
+	g.start("greeting_server")
+	g.sh(`nft 'table inet lose { chain in { type filter hook input priority 0; ct state new counter; iif != lo tcp flags == ack drop; }; }'`)
+	conn, err := g.dial(7024, "")
+	harness.Check(g.t, err)
+	g.sh(`until awk '$4 == "03" && $7 != "00000000"' /proc/net/tcp6 | grep .; do usleep 20000; done`)
+	return conn
+}
+
+func TestHalfOpenConnectionBehindRules(t *testing.T) {
+	for _, test := range []struct{ hook, rule, refusal string }{
+		{"output", "oif != lo tcp sport 7024 ct state untracked drop", ""},
+		{"input", "iif lo tcp dport 7024 drop", "half-open connection"},
+	} {
+		g := newQuietGuest(t)
+		conn := g.halfOpen()
+		g.sh(fmt.Sprintf("nft 'table inet f { chain c { type filter hook %s priority 0; %s; }; }'", test.hook, test.rule))
+		if test.refusal == "" {
+			g.migrate()
+		} else if out := g.fails("migrate", g.name, "--to", g.destination); !strings.Contains(out, test.refusal) {
+			t.Errorf("%s, want %q", out, test.refusal)
+		}
+		g.sh("nft flush ruleset")
+		harness.Check(t, readPattern(conn, 100))
+	}
+}
+
+func TestHalfOpenConnectionWithoutANeighbour(t *testing.T) {
+	g := newTwinned(t, nil)
+	conn := g.halfOpen()
+	g.fixtures = []string{"flush"}
+	g.sh(`setsid sh -c 'until test -e /gate/open; do usleep 20000; done; /tools/ip neigh flush all; : >/gate/changed.flush' </dev/null >/dev/null 2>&1 &`)
+	if r := g.migrateWith(failpoint.HostFence.After(), failpoint.Hold, g.open, "--standby=false"); r.Code != 0 {
+		t.Fatalf("%+v", r)
+	}
+	g.sh("nft flush ruleset")
+	harness.Check(t, readPattern(conn, 100))
 }

@@ -24,33 +24,48 @@ func LockTCP(g *carry.Guest) (unlock func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	match := func(key, op uint32, value []byte) nlmsg.Attrs {
-		return slices.Concat(
-			expression("meta", none.AddBE32(unix.NFTA_META_KEY, key).AddBE32(unix.NFTA_META_DREG, unix.NFT_REG_1)),
-			expression("cmp", none.AddBE32(unix.NFTA_CMP_SREG, unix.NFT_REG_1).AddBE32(unix.NFTA_CMP_OP, op).
-				Nest(unix.NFTA_CMP_DATA, none.Add(unix.NFTA_DATA_VALUE, value))))
-	}
-	const drop, firstPriority = 0, math.MaxInt32 + 2
+	const drop = 0
 	rule := slices.Concat(
-		match(unix.NFT_META_MARK, unix.NFT_CMP_NEQ, binary.NativeEndian.AppendUint32(nil, PassMark)),
+		matchMeta(unix.NFT_META_MARK, unix.NFT_CMP_NEQ, binary.NativeEndian.AppendUint32(nil, PassMark)),
 		expression("immediate", none.AddBE32(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT).
 			Nest(unix.NFTA_IMMEDIATE_DATA, none.Nest(unix.NFTA_DATA_VERDICT, none.AddBE32(unix.NFTA_VERDICT_CODE, drop)))))
-	t := table{Family: unix.NFPROTO_INET, Attrs: none.AddText(attrTable, lockTable)}
-	batch := []nlmsg.Message{t.message(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, t.Attrs.AddBE32(unix.NFTA_TABLE_FLAGS, tableOwned))}
-	chain := func(name string, hook uint32, rule nlmsg.Attrs) {
-		at := none.AddBE32(unix.NFTA_HOOK_HOOKNUM, hook).AddBE32(unix.NFTA_HOOK_PRIORITY, firstPriority)
-		rule = slices.Concat(match(unix.NFT_META_L4PROTO, unix.NFT_CMP_EQ, []byte{unix.IPPROTO_TCP}), rule)
-		batch = append(batch,
-			t.message(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_CHAIN_NAME, name).Nest(unix.NFTA_CHAIN_HOOK, at)),
-			t.message(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_RULE_CHAIN, name).Nest(unix.NFTA_RULE_EXPRESSIONS, rule)))
-	}
-	chain("in", unix.NF_INET_PRE_ROUTING, rule)
+	t := ownedTable(lockTable)
+	batch := append([]nlmsg.Message{t.create()}, t.firstForTCP("in", unix.NF_INET_PRE_ROUTING, rule)...)
 	if tracking(g) { // packets that never reach the peer must not change the tracked state, nor be translated
-		chain("out", unix.NF_INET_LOCAL_OUT, expression("notrack", nil))
+		batch = append(batch, t.firstForTCP("out", unix.NF_INET_LOCAL_OUT, expression("notrack", nil))...)
 	}
 	err = commit(c, batch...)
 	if err != nil {
 		return nil, fmt.Errorf("lock TCP with nftables: %w", err)
 	}
 	return func() error { return commit(c, t.message(unix.NFT_MSG_DELTABLE, 0, t.Attrs)) }, nil
+}
+
+func matchMeta(key, op uint32, value []byte) nlmsg.Attrs {
+	return slices.Concat(
+		expression("meta", none.AddBE32(unix.NFTA_META_KEY, key).AddBE32(unix.NFTA_META_DREG, unix.NFT_REG_1)),
+		expression("cmp", none.AddBE32(unix.NFTA_CMP_SREG, unix.NFT_REG_1).AddBE32(unix.NFTA_CMP_OP, op).
+			Nest(unix.NFTA_CMP_DATA, none.Add(unix.NFTA_DATA_VALUE, value))))
+}
+
+// owned is a table of the agent's. It goes with the socket that has created it.
+type owned struct{ table }
+
+func ownedTable(name string) owned {
+	return owned{table{Family: unix.NFPROTO_INET, Attrs: none.AddText(attrTable, name)}}
+}
+
+func (t owned) create() nlmsg.Message {
+	return t.message(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, t.Attrs.AddBE32(unix.NFTA_TABLE_FLAGS, tableOwned))
+}
+
+// firstForTCP creates a chain with one rule, which TCP packets meet before the container's own.
+func (t owned) firstForTCP(name string, hook uint32, rule nlmsg.Attrs) []nlmsg.Message {
+	const firstPriority = math.MaxInt32 + 2
+	at := none.AddBE32(unix.NFTA_HOOK_HOOKNUM, hook).AddBE32(unix.NFTA_HOOK_PRIORITY, firstPriority)
+	rule = slices.Concat(matchMeta(unix.NFT_META_L4PROTO, unix.NFT_CMP_EQ, []byte{unix.IPPROTO_TCP}), rule)
+	return []nlmsg.Message{
+		t.message(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_CHAIN_NAME, name).Nest(unix.NFTA_CHAIN_HOOK, at)),
+		t.message(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_RULE_CHAIN, name).Nest(unix.NFTA_RULE_EXPRESSIONS, rule)),
+	}
 }

@@ -59,7 +59,7 @@ func readTables(g *carry.Guest) (all []table, err error) {
 	for _, m := range tables {
 		t := table{Family: m.Header[0], Attrs: m.Attrs.Only(attrTable, unix.NFTA_TABLE_FLAGS, tableUserdata)}
 		if t.Attrs.BigEndian(unix.NFTA_TABLE_FLAGS)&tableOwned != 0 {
-			if t.name() == lockTable {
+			if t.name() == lockTable || t.name() == watchTable {
 				continue
 			}
 			return nil, fmt.Errorf("nftables table %q is owned by a process", t.name())

@@ -91,3 +91,33 @@ func (c *Capture) Flush() {
 		}
 	}
 }
+
+// Watch is a [Capture] of headers that also sees what the container's firewall drops, and what waits for a neighbour. It is slow to start.
+type Watch struct {
+	*firewall.Watch
+	unread [][]byte
+}
+
+// Next returns the next segment of a flow.
+func (w *Watch) Next(f Flow, deadline time.Time) (_ Segment, err error) {
+	for late := false; err == nil; {
+		for len(w.unread) > 0 {
+			flow, s, ok := parse(w.unread[0])
+			if w.unread = w.unread[1:]; ok && flow == f {
+				return s, nil
+			}
+		}
+		if late {
+			return Segment{}, ErrSilent
+		}
+		late = time.Now().After(deadline)
+		w.unread, err = w.Packets()
+	}
+	return Segment{}, err
+}
+
+// Flush discards what has been seen.
+func (w *Watch) Flush() {
+	w.unread = nil
+	_, _ = w.Packets() // Next reports an error that lasts
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
@@ -36,13 +37,7 @@ type logGroup struct {
 	socket        *carry.Socket
 }
 
-// From linux/netfilter/nfnetlink_log.h.
-const (
-	logConfigure                                                       = unix.NFNL_SUBSYS_ULOG<<8 | 1
-	logCommand, logMode, logBuffer, logTimeout, logThreshold, logFlags = 1, 2, 3, 4, 5, 6
-	logBind                                                            = 1
-	logNumbered                                                        = 1 | 2 // flags
-)
+const logNumbered = 1 | 2 // flags of linux/netfilter/nfnetlink_log.h
 
 // Name implements [carry.Unit].
 func (*LogGroups) Name() string { return "log-groups" }
@@ -96,7 +91,7 @@ func (*LogGroups) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 // configure sends a request through the group's own socket. Only an error is answered.
 func configure(fd int, group uint16, attrs nlmsg.Attrs) error {
 	request := native.AppendUint32(nil, uint32(unix.SizeofNlMsghdr+4+len(attrs)))
-	request = native.AppendUint16(native.AppendUint16(request, logConfigure), unix.NLM_F_REQUEST)
+	request = native.AppendUint16(native.AppendUint16(request, firewall.LogConfigure), unix.NLM_F_REQUEST)
 	request = binary.BigEndian.AppendUint16(append(request, make([]byte, 8+2)...), group)
 	return unix.Sendto(fd, append(request, attrs...), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
 }
@@ -112,7 +107,7 @@ func (u *LogGroups) Arm(g *carry.Guest) error {
 	g.Defer(func() { _ = u.Abort(g) }) // after the commit the sockets are gone
 	for _, l := range all {
 		u.thresholds[l.Number] = l.Threshold
-		err = errors.Join(err, l.socket.With(func(fd int) error { return configure(fd, l.Number, nlmsg.Attrs(nil).AddBE32(logThreshold, 1)) }))
+		err = errors.Join(err, l.socket.With(func(fd int) error { return configure(fd, l.Number, nlmsg.Attrs(nil).AddBE32(firewall.LogThreshold, 1)) }))
 	}
 	for end := time.Now().Add(2 * time.Second); err == nil && g.Err() == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		var found []cluster.Blocker
@@ -156,7 +151,9 @@ func (u *LogGroups) Abort(g *carry.Guest) error {
 	all, _, err := logGroups(g)
 	for _, l := range all {
 		if before, ok := u.thresholds[l.Number]; ok && l.Threshold == 1 {
-			err = errors.Join(err, l.socket.With(func(fd int) error { return configure(fd, l.Number, nlmsg.Attrs(nil).AddBE32(logThreshold, before)) }))
+			err = errors.Join(err, l.socket.With(func(fd int) error {
+				return configure(fd, l.Number, nlmsg.Attrs(nil).AddBE32(firewall.LogThreshold, before))
+			}))
 		}
 	}
 	return err
@@ -181,8 +178,8 @@ func (u *LogGroups) Restore(g *carry.Guest, stage carry.Stage) error {
 		return nil
 	}
 	for _, l := range u.Groups {
-		attrs := nlmsg.Attrs(nil).Add(logCommand, []byte{logBind}).Add(logMode, append(binary.BigEndian.AppendUint32(nil, l.Range), l.Mode, 0)).
-			AddBE32(logBuffer, l.Buffer).AddBE32(logTimeout, l.Timeout).AddBE32(logThreshold, l.Threshold).Add(logFlags, binary.BigEndian.AppendUint16(nil, l.Flags))
+		attrs := firewall.BindLog(l.Mode, l.Range).AddBE32(firewall.LogBuffer, l.Buffer).AddBE32(firewall.LogTimeout, l.Timeout).
+			AddBE32(firewall.LogThreshold, l.Threshold).Add(firewall.LogFlags, binary.BigEndian.AppendUint16(nil, l.Flags))
 		if err := g.With(l.Ref, func(fd int) error { return configure(fd, l.Number, attrs) }); err != nil {
 			return fmt.Errorf("log group %d: %w", l.Number, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
 )
 
@@ -34,29 +35,52 @@ func (u *Unowned) takePending(g *carry.Guest, capture *packet.Capture, all []ent
 	if err := g.EachSocket(func(s *carry.Socket) bool { return ports[s.Inode] != 0 }, u.acceptAll); err != nil {
 		return err
 	}
+	var answers outgoing = capture
+	missed := map[packet.Flow]bool{}
 	for _, e := range all {
 		if !e.pending() || e.state != synReceived || slices.ContainsFunc(u.Pending, func(p pending) bool { return p.Flow == e.Flow }) {
 			continue
 		}
-		// Only a complete socket tells its options. The FIN gets it past TCP_DEFER_ACCEPT.
-		answer, err := probe(g, capture, e)
-		if errors.Is(err, packet.ErrSilent) && e.retransmits > 0 {
-			continue // it has expired, or its peer is unreachable
+		answer, err := probe(g, answers, e)
+		if errors.Is(err, packet.ErrSilent) && answers == outgoing(capture) {
+			watch, failed := firewall.NewWatch(g)
+			if failed != nil {
+				return fmt.Errorf("half-open connection %v: %w; %w", e.Flow, err, failed)
+			}
+			defer watch.Close()
+			answers = &packet.Watch{Watch: watch}
+			answer, err = probe(g, answers, e)
 		}
-		if err == nil {
+		if err == nil { // only a complete socket tells its options. The FIN gets it past TCP_DEFER_ACCEPT
 			err = e.SendTCP(g, packet.Segment{Flags: packet.ACK | packet.FIN, Seq: answer.Ack, Ack: answer.Seq})
 		}
 		if err == nil {
 			err = g.EachSocket(func(s *carry.Socket) bool { return ports[s.Inode] == e.Local.Port() }, u.acceptAll)
 		}
-		if err != nil {
+		if last := len(u.Pending) - 1; last >= 0 && u.Pending[last].Flow == e.Flow {
+			u.Pending[last].HalfOpen = true
+		} else {
+			missed[e.Flow] = true
+		}
+		if err != nil && !errors.Is(err, packet.ErrSilent) {
 			return fmt.Errorf("half-open connection %v: %w", e.Flow, err)
 		}
-		if last := len(u.Pending) - 1; last >= 0 && u.Pending[last].Flow == e.Flow { // else its listener was closed
-			u.Pending[last].HalfOpen = true
+	}
+	return checkEnded(g, missed)
+}
+
+// checkEnded makes sure that half-open connections have expired, or lost their listeners. A peer may take one for established, and wait.
+func checkEnded(g *carry.Guest, flows map[packet.Flow]bool) error {
+	if len(flows) == 0 {
+		return nil
+	}
+	all, err := readTable(g)
+	for _, e := range all {
+		if flows[e.Flow] && slices.ContainsFunc(all, func(l entry) bool { return l.state == listening && l.Local.Port() == e.Local.Port() }) {
+			return fmt.Errorf("half-open connection %v: %w", e.Flow, packet.ErrSilent)
 		}
 	}
-	return nil
+	return err
 }
 
 func (u *Unowned) acceptAll(listener *carry.Socket, fd int) error {

@@ -144,9 +144,15 @@ func (u *Unowned) Restore(g *carry.Guest, stage carry.Stage) error {
 	return requeue(g, u.Pending)
 }
 
+// outgoing is a [packet.Capture] or a [packet.Watch].
+type outgoing interface {
+	Flush()
+	Next(packet.Flow, time.Time) (packet.Segment, error)
+}
+
 // probe learns a connection's sequence numbers: TCP answers a segment outside its window with an acknowledgment. One with
 // data is exempt from the rate limit.
-func probe(g *carry.Guest, capture *packet.Capture, e entry) (s packet.Segment, err error) {
+func probe(g *carry.Guest, capture outgoing, e entry) (s packet.Segment, err error) {
 	question := packet.Segment{Flags: packet.ACK, Data: []byte{0}}
 	if e.state == synReceived { // there, a wrong acknowledgment is answered with a reset
 		question.Flags = 0
