@@ -147,8 +147,9 @@ func TestHalfOpenConnectionBehindRules(t *testing.T) {
 func TestHalfOpenConnectionWithoutANeighbour(t *testing.T) {
 	g := newTwinned(t, nil)
 	conn := g.halfOpen()
-	g.fixtures = []string{"flush"}
-	g.sh(`setsid sh -c 'until test -e /gate/open; do usleep 20000; done; /tools/ip neigh flush all; : >/gate/changed.flush' </dev/null >/dev/null 2>&1 &`)
+	g.fixtures = []string{"flush"} // the client's answers are lost until the move is over
+	g.sh(`echo "/tools/nft 'table arp lose { chain in { type filter hook input priority 0; drop; }; }'; /tools/ip neigh flush all; : >/gate/changed.flush" >/flush`)
+	g.sh(`setsid sh -c 'until test -e /gate/open; do usleep 20000; done; sh /flush' </dev/null >/dev/null 2>&1 &`)
 	if r := g.migrateWith(failpoint.HostFence.After(), failpoint.Hold, g.open, "--standby=false"); r.Code != 0 {
 		t.Fatalf("%+v", r)
 	}

@@ -8,10 +8,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -26,8 +24,7 @@ import (
 const (
 	hastyRetransMS = 4 // as often as most kernels can
 	hastySolicits  = 15000
-	lastQuestions  = 200 * time.Millisecond // how long they go on in a device that was plugged in
-	untouched      = "lo"                   // a device with the kernel's own values; "default" is only in the host's first namespace
+	untouched      = "lo" // a device with the kernel's own values; "default" is only in the host's first namespace
 )
 
 // mostNeighbours is how many a container takes along. It asks for the others when it needs them.
@@ -109,30 +106,41 @@ func Calm(pid int) error {
 	}
 	defer ns.Close()
 	defer h.Close()
-	// At that pace the kernel would give up an open question without asking again, and with it the half-open connections to that neighbour.
-	for end := time.Now().Add(lastQuestions); time.Now().Before(end); time.Sleep(hastyRetransMS * time.Millisecond) {
-		if all, _ := h.NeighList(0, netlink.FAMILY_ALL); !slices.ContainsFunc(all, func(n netlink.Neigh) bool { return n.State&netlink.NUD_INCOMPLETE != 0 }) {
-			break
-		}
-	}
-	return within(ns, func() error {
-		var errs []error
-		for _, family := range []string{"ipv4", "ipv6"} {
-			for _, name := range []string{"retrans_time_ms", "mcast_solicit"} {
-				v, err := os.ReadFile(neighPath(family, untouched, name))
-				for number := range cluster.MaxInterfaces {
-					failure := err
-					if err == nil {
-						failure = os.WriteFile(neighPath(family, cluster.InterfaceName(number), name), v, 0)
-					}
-					if !errors.Is(failure, fs.ErrNotExist) { // no such family or device
-						errs = append(errs, failure)
-					}
-				}
+	return within(ns, func() error { return errors.Join(resetPace("retrans_time_ms"), askAnew(h), resetPace("mcast_solicit")) })
+}
+
+func resetPace(name string) error {
+	var errs []error
+	for _, family := range []string{"ipv4", "ipv6"} {
+		v, err := os.ReadFile(neighPath(family, untouched, name))
+		for number := range cluster.MaxInterfaces {
+			failure := err
+			if err == nil {
+				failure = os.WriteFile(neighPath(family, cluster.InterfaceName(number), name), v, 0)
+			}
+			if !errors.Is(failure, fs.ErrNotExist) { // no such family or device
+				errs = append(errs, failure)
 			}
 		}
-		return errors.Join(errs...)
-	})
+	}
+	return errors.Join(errs...)
+}
+
+// askAnew begins the open questions again, and keeps the packets that wait for them. The hasty ones would count against the kernel's own
+// limit: it would give up at once, and drop the half-open connections to those neighbours.
+func askAnew(h *netlink.Handle) error {
+	all, err := h.NeighList(0, netlink.FAMILY_ALL)
+	for _, n := range all {
+		if n.State != netlink.NUD_INCOMPLETE || n.Flags != 0 || n.FlagsExt != 0 {
+			continue
+		}
+		const longestAddress = 32 // the kernel wants one, and does not use it
+		entry := &netlink.Neigh{LinkIndex: n.LinkIndex, IP: n.IP, State: netlink.NUD_NONE, HardwareAddr: make([]byte, longestAddress)}
+		err = errors.Join(err, h.NeighSet(entry))
+		entry.Flags = netlink.NTF_USE
+		err = errors.Join(err, h.NeighSet(entry))
+	}
+	return err
 }
 
 // hasten is the contrary of [Calm].

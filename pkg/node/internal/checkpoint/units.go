@@ -140,7 +140,11 @@ type sharedUnit struct{ box *sandbox.Box }
 func (sharedUnit) Name() string { return "shared-files" }
 
 func (u sharedUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
-	return u.box.SharedBlockers(g), nil
+	found := u.box.SharedBlockers(g)
+	for i, b := range found {
+		found[i] = g.Stable(b)
+	}
+	return found, nil
 }
 
 // sharedWaiter takes the place of sharedUnit once a migration has passed its check: a program may lock a file at any moment, and briefly.

@@ -28,7 +28,7 @@ func (b *Box) SharedBlockers(g *carry.Guest) []cluster.Blocker {
 			err = cmp.Or(d.checkLocks(), d.checkSockets())
 		}
 		if err != nil {
-			return []cluster.Blocker{g.Stable(cluster.Blocker{Code: BlockerShared, Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy})}
+			return []cluster.Blocker{{Code: BlockerShared, Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy}}
 		}
 	}
 	return nil

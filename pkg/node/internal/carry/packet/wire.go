@@ -94,8 +94,24 @@ func (c *Capture) Flush() {
 
 // Watch is a [Capture] of headers that also sees what the container's firewall drops, and what waits for a neighbour. It is slow to start.
 type Watch struct {
-	*firewall.Watch
+	log    *firewall.Watch
 	unread [][]byte
+}
+
+// NewWatch starts one.
+func NewWatch(g *carry.Guest) (*Watch, error) {
+	log, err := firewall.NewWatch(g)
+	if err != nil {
+		return nil, err
+	}
+	return &Watch{log: log}, nil
+}
+
+// Close does nothing for nil.
+func (w *Watch) Close() {
+	if w != nil {
+		w.log.Close()
+	}
 }
 
 // Next returns the next segment of a flow.
@@ -111,7 +127,7 @@ func (w *Watch) Next(f Flow, deadline time.Time) (_ Segment, err error) {
 			return Segment{}, ErrSilent
 		}
 		late = time.Now().After(deadline)
-		w.unread, err = w.Packets()
+		w.unread, err = w.log.Packets()
 	}
 	return Segment{}, err
 }
@@ -119,5 +135,5 @@ func (w *Watch) Next(f Flow, deadline time.Time) (_ Segment, err error) {
 // Flush discards what has been seen.
 func (w *Watch) Flush() {
 	w.unread = nil
-	_, _ = w.Packets() // Next reports an error that lasts
+	_, _ = w.log.Packets() // Next reports an error that lasts
 }

@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -9,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
 )
 
@@ -35,52 +35,49 @@ func (u *Unowned) takePending(g *carry.Guest, capture *packet.Capture, all []ent
 	if err := g.EachSocket(func(s *carry.Socket) bool { return ports[s.Inode] != 0 }, u.acceptAll); err != nil {
 		return err
 	}
-	var answers outgoing = capture
-	missed := map[packet.Flow]bool{}
+	var watch *packet.Watch // once the capture has missed an answer
+	defer func() { watch.Close() }()
+	ask := func(e entry) (packet.Segment, error) {
+		if watch == nil {
+			answer, err := probe(g, capture, e)
+			if !errors.Is(err, packet.ErrSilent) {
+				return answer, err
+			}
+			if watch, err = packet.NewWatch(g); err != nil {
+				return answer, err
+			}
+		}
+		return probe(g, watch, e)
+	}
 	for _, e := range all {
-		if !e.pending() || e.state != synReceived || slices.ContainsFunc(u.Pending, func(p pending) bool { return p.Flow == e.Flow }) {
+		if !e.halfOpenIn(all) || slices.ContainsFunc(u.Pending, func(p pending) bool { return p.Flow == e.Flow }) {
 			continue
 		}
-		answer, err := probe(g, answers, e)
-		if errors.Is(err, packet.ErrSilent) && answers == outgoing(capture) {
-			watch, failed := firewall.NewWatch(g)
-			if failed != nil {
-				return fmt.Errorf("half-open connection %v: %w; %w", e.Flow, err, failed)
-			}
-			defer watch.Close()
-			answers = &packet.Watch{Watch: watch}
-			answer, err = probe(g, answers, e)
+		// Only a complete socket tells its options. The FIN gets it past TCP_DEFER_ACCEPT.
+		answer, missed := ask(e)
+		if missed == nil {
+			missed = e.SendTCP(g, packet.Segment{Flags: packet.ACK | packet.FIN, Seq: answer.Ack, Ack: answer.Seq})
 		}
-		if err == nil { // only a complete socket tells its options. The FIN gets it past TCP_DEFER_ACCEPT
-			err = e.SendTCP(g, packet.Segment{Flags: packet.ACK | packet.FIN, Seq: answer.Ack, Ack: answer.Seq})
-		}
-		if err == nil {
-			err = g.EachSocket(func(s *carry.Socket) bool { return ports[s.Inode] == e.Local.Port() }, u.acceptAll)
-		}
+		err := g.EachSocket(func(s *carry.Socket) bool { return ports[s.Inode] == e.Local.Port() }, u.acceptAll)
 		if last := len(u.Pending) - 1; last >= 0 && u.Pending[last].Flow == e.Flow {
 			u.Pending[last].HalfOpen = true
-		} else {
-			missed[e.Flow] = true
+		} else if err == nil { // unless it has expired, its peer may take it for established, and wait
+			var now []entry
+			if now, err = readTable(g); slices.ContainsFunc(now, func(n entry) bool { return n.Flow == e.Flow }) {
+				err = cmp.Or(missed, packet.ErrSilent)
+			}
 		}
-		if err != nil && !errors.Is(err, packet.ErrSilent) {
+		if err != nil {
 			return fmt.Errorf("half-open connection %v: %w", e.Flow, err)
 		}
 	}
-	return checkEnded(g, missed)
+	return nil
 }
 
-// checkEnded makes sure that half-open connections have expired, or lost their listeners. A peer may take one for established, and wait.
-func checkEnded(g *carry.Guest, flows map[packet.Flow]bool) error {
-	if len(flows) == 0 {
-		return nil
-	}
-	all, err := readTable(g)
-	for _, e := range all {
-		if flows[e.Flow] && slices.ContainsFunc(all, func(l entry) bool { return l.state == listening && l.Local.Port() == e.Local.Port() }) {
-			return fmt.Errorf("half-open connection %v: %w", e.Flow, packet.ErrSilent)
-		}
-	}
-	return err
+// halfOpenIn is false for one whose listener was closed.
+func (e entry) halfOpenIn(table []entry) bool {
+	return e.pending() && e.state == synReceived &&
+		slices.ContainsFunc(table, func(l entry) bool { return l.state == listening && l.Local.Port() == e.Local.Port() })
 }
 
 func (u *Unowned) acceptAll(listener *carry.Socket, fd int) error {
