@@ -116,10 +116,67 @@ func TestTwinsOfAServerThatSpeaksFirst(t *testing.T) {
 	}
 }
 
+const loseAcks = `nft 'table inet lose { chain in { type filter hook input priority 0; ct state new counter; iif != lo tcp flags == ack drop; }; }'`
+
+// halfOpenMany makes connections as [guest.halfOpen] does.
+func (g *guest) halfOpenMany(port, count int, pause time.Duration) {
+	g.sh(loseAcks)
+	for range count {
+		conn, err := g.dial(port, "")
+		harness.Check(g.t, err)
+		g.t.Cleanup(func() { conn.Close() })
+		time.Sleep(pause)
+	}
+	g.wantHalfOpen(count)
+}
+
+func (g *guest) wantHalfOpen(count int) {
+	g.t.Helper()
+	if got := strings.TrimSpace(g.sh(`awk '$4 == "03" { print $3 }' /proc/net/tcp /proc/net/tcp6 | sort -u | wc -l`)); got != fmt.Sprint(count) {
+		g.t.Fatalf("%s half-open connections, want %d", got, count)
+	}
+}
+
+func TestHalfOpenConnectionsRetransmitUnderTheFreeze(t *testing.T) {
+	g := newQuietGuest(t)
+	g.start("restarted_server")
+	g.sh(`until netstat -ltn | grep :7025; do usleep 10000; done; nft 'table inet f { chain c { type filter hook output priority 0; oif != lo ct state untracked drop; }; }'`)
+	g.halfOpenMany(7025, 1000, 4*time.Millisecond) // so that some of their timers expire at any moment
+	g.migrate()
+	g.wantHalfOpen(1000)
+}
+
+func TestHalfOpenConnectionsOfAClosedListener(t *testing.T) {
+	g := newQuietGuest(t)
+	g.start("restarted_server")
+	g.sh("until netstat -ltn | grep :7025; do usleep 10000; done")
+	g.halfOpenMany(7025, 100, 0)
+	g.sh(`while awk '$4 == "03" && $7 < 3' /proc/net/tcp6 | grep -q .; do usleep 50000; done`) // their timers, which would end them, then take 8 s
+	g.sh(": >/restart; while test -e /restart; do usleep 10000; done")
+	g.sh(`nft 'table inet f { chain c { type filter hook input priority 0; iif lo tcp dport 7025 counter; }; }'`)
+	g.wantHalfOpen(100)
+	g.migrate()
+	g.wantHalfOpen(0)
+	if rule := g.sh("nft list table inet f"); !strings.Contains(rule, "packets 100 ") { // a second one follows a wait for an answer
+		t.Errorf("want one probe for each: %s", rule)
+	}
+}
+
+func TestHalfOpenConnectionOfATransparentListener(t *testing.T) {
+	g := newQuietGuest(t)
+	g.start("transparent_server")
+	g.sh(`nft 'table ip p { chain c { type filter hook prerouting priority -150; iif != lo tcp dport 7027 tproxy to :7026 accept; }; }'`)
+	g.halfOpenMany(7027, 1, 0)
+	if out := g.fails("migrate", g.name, "--to", g.destination); !strings.Contains(out, "has not accepted") {
+		t.Error(out)
+	}
+	g.wantHalfOpen(1)
+}
+
 // halfOpen returns a connection that the client takes for established, and whose SYN-ACK was sent again. The guest loses the end of the handshake.
 func (g *guest) halfOpen() net.Conn {
 	g.start("greeting_server")
-	g.sh(`nft 'table inet lose { chain in { type filter hook input priority 0; ct state new counter; iif != lo tcp flags == ack drop; }; }'`)
+	g.sh(loseAcks)
 	conn, err := g.dial(7024, "")
 	harness.Check(g.t, err)
 	g.sh(`until awk '$4 == "03" && $7 != "00000000"' /proc/net/tcp6 | grep .; do usleep 20000; done`)

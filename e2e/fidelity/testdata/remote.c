@@ -30,6 +30,30 @@ FIXTURE(busy_server)
 	migration();
 }
 
+/* It accepts nothing, and listens anew when told to. */
+FIXTURE(restarted_server)
+{
+	if (!fork()) {
+		int listener = bound(SOCK_STREAM, "::", 7025);
+		SYS(listen(listener, 4096));
+		while (unlink("/restart"))
+			usleep(20000);
+		close(listener);
+		bound(SOCK_STREAM, "::", 7025);
+		for (;;)
+			pause();
+	}
+	migration();
+}
+
+FIXTURE(transparent_server)
+{
+	const int ip_transparent = 19;
+
+	set_option(bound(SOCK_STREAM, "0.0.0.0", 7026), IPPROTO_IP, ip_transparent, 1);
+	migration();
+}
+
 /* It speaks first, so a client whose connection is lost only waits. */
 FIXTURE(greeting_server)
 {

@@ -32,7 +32,7 @@ func LockTCP(g *carry.Guest) (unlock func() error, err error) {
 	t := ownedTable(lockTable)
 	batch := append([]nlmsg.Message{t.create()}, t.firstForTCP("in", unix.NF_INET_PRE_ROUTING, rule)...)
 	if tracking(g) { // packets that never reach the peer must not change the tracked state, nor be translated
-		batch = append(batch, t.firstForTCP("out", unix.NF_INET_LOCAL_OUT, expression("notrack", nil))...)
+		batch = append(batch, t.firstForTCP("out", unix.NF_INET_LOCAL_OUT, slices.Concat(exceptSynAck(), expression("notrack", nil)))...)
 	}
 	err = commit(c, batch...)
 	if err != nil {
@@ -41,11 +41,26 @@ func LockTCP(g *carry.Guest) (unlock func() error, err error) {
 	return func() error { return commit(c, t.message(unix.NFT_MSG_DELTABLE, 0, t.Attrs)) }, nil
 }
 
-func matchMeta(key, op uint32, value []byte) nlmsg.Attrs {
+// exceptSynAck spares a SYN-ACK that is sent again, which changes no tracked state. If one of the container's rules dropped it for being
+// untracked, the kernel would give up its half-open connection.
+func exceptSynAck() nlmsg.Attrs {
+	const flagsAt, synAck = 13, 0x12
+	value := func(b byte) nlmsg.Attrs { return none.Add(unix.NFTA_DATA_VALUE, []byte{b}) }
 	return slices.Concat(
-		expression("meta", none.AddBE32(unix.NFTA_META_KEY, key).AddBE32(unix.NFTA_META_DREG, unix.NFT_REG_1)),
-		expression("cmp", none.AddBE32(unix.NFTA_CMP_SREG, unix.NFT_REG_1).AddBE32(unix.NFTA_CMP_OP, op).
-			Nest(unix.NFTA_CMP_DATA, none.Add(unix.NFTA_DATA_VALUE, value))))
+		expression("payload", none.AddBE32(unix.NFTA_PAYLOAD_DREG, unix.NFT_REG_1).AddBE32(unix.NFTA_PAYLOAD_BASE, unix.NFT_PAYLOAD_TRANSPORT_HEADER).
+			AddBE32(unix.NFTA_PAYLOAD_OFFSET, flagsAt).AddBE32(unix.NFTA_PAYLOAD_LEN, 1)),
+		expression("bitwise", none.AddBE32(unix.NFTA_BITWISE_SREG, unix.NFT_REG_1).AddBE32(unix.NFTA_BITWISE_DREG, unix.NFT_REG_1).
+			AddBE32(unix.NFTA_BITWISE_LEN, 1).Nest(unix.NFTA_BITWISE_MASK, value(synAck)).Nest(unix.NFTA_BITWISE_XOR, value(0))),
+		compare(unix.NFT_CMP_NEQ, []byte{synAck}))
+}
+
+func compare(op uint32, value []byte) nlmsg.Attrs {
+	return expression("cmp", none.AddBE32(unix.NFTA_CMP_SREG, unix.NFT_REG_1).AddBE32(unix.NFTA_CMP_OP, op).
+		Nest(unix.NFTA_CMP_DATA, none.Add(unix.NFTA_DATA_VALUE, value)))
+}
+
+func matchMeta(key, op uint32, value []byte) nlmsg.Attrs {
+	return slices.Concat(expression("meta", none.AddBE32(unix.NFTA_META_KEY, key).AddBE32(unix.NFTA_META_DREG, unix.NFT_REG_1)), compare(op, value))
 }
 
 // owned is a table of the agent's. It goes with the socket that has created it.

@@ -60,7 +60,7 @@ func NewCapture(g *carry.Guest) (*Capture, error) {
 func (c *Capture) Close() { go unix.Close(c.fd) }
 
 // ErrSilent says that no segment came in time.
-var ErrSilent = errors.New("the socket does not answer; the container's firewall may be dropping loopback or outgoing packets")
+var ErrSilent = errors.New("the socket does not answer; the container's firewall may be dropping loopback or outgoing packets: let it accept those of lo before all other rules, or try again in a minute")
 
 // Next returns the next segment of a flow. It is valid until the next call.
 func (c *Capture) Next(f Flow, deadline time.Time) (Segment, error) {

@@ -26,6 +26,9 @@ type pending struct {
 }
 
 func (u *Unowned) takePending(g *carry.Guest, capture *packet.Capture, all []entry) error {
+	if i := slices.IndexFunc(all, diverted(all)); i >= 0 { // it has come since Busy
+		return fmt.Errorf("unaccepted connection %v: a transparent listener has it; try again", all[i].Flow)
+	}
 	ports := map[uint64]uint16{}
 	for _, e := range all {
 		if e.state == listening {
@@ -49,10 +52,16 @@ func (u *Unowned) takePending(g *carry.Guest, capture *packet.Capture, all []ent
 		}
 		return probe(g, watch, e)
 	}
-	for _, e := range all {
-		if !e.halfOpenIn(all) || slices.ContainsFunc(u.Pending, func(p pending) bool { return p.Flow == e.Flow }) {
-			continue
-		}
+	halfOpen := slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return !e.pending() || e.state != synReceived })
+	for _, e := range halfOpen { // any segment ends those whose listeners were closed, which would not answer
+		_ = e.SendTCP(g, e.question()) // the probe reports it
+	}
+	halfOpen, err := remaining(g, halfOpen)
+	if err != nil {
+		return err
+	}
+	for len(halfOpen) > 0 {
+		e := halfOpen[0]
 		// Only a complete socket tells its options. The FIN gets it past TCP_DEFER_ACCEPT.
 		answer, missed := ask(e)
 		if missed == nil {
@@ -60,10 +69,9 @@ func (u *Unowned) takePending(g *carry.Guest, capture *packet.Capture, all []ent
 		}
 		err := g.EachSocket(func(s *carry.Socket) bool { return ports[s.Inode] == e.Local.Port() }, u.acceptAll)
 		if last := len(u.Pending) - 1; last >= 0 && u.Pending[last].Flow == e.Flow {
-			u.Pending[last].HalfOpen = true
+			u.Pending[last].HalfOpen, halfOpen = true, halfOpen[1:]
 		} else if err == nil { // unless it has expired, its peer may take it for established, and wait
-			var now []entry
-			if now, err = readTable(g); slices.ContainsFunc(now, func(n entry) bool { return n.Flow == e.Flow }) {
+			if halfOpen, err = remaining(g, halfOpen); len(halfOpen) > 0 && halfOpen[0].Flow == e.Flow {
 				err = cmp.Or(missed, packet.ErrSilent)
 			}
 		}
@@ -74,10 +82,17 @@ func (u *Unowned) takePending(g *carry.Guest, capture *packet.Capture, all []ent
 	return nil
 }
 
-// halfOpenIn is false for one whose listener was closed.
-func (e entry) halfOpenIn(table []entry) bool {
-	return e.pending() && e.state == synReceived &&
-		slices.ContainsFunc(table, func(l entry) bool { return l.state == listening && l.Local.Port() == e.Local.Port() })
+// remaining removes the connections that the kernel no longer has.
+func remaining(g *carry.Guest, some []entry) ([]entry, error) {
+	if len(some) == 0 {
+		return nil, nil
+	}
+	all, err := readTable(g)
+	has := map[packet.Flow]bool{}
+	for _, e := range all {
+		has[e.Flow] = true
+	}
+	return slices.DeleteFunc(some, func(e entry) bool { return !has[e.Flow] }), err
 }
 
 func (u *Unowned) acceptAll(listener *carry.Socket, fd int) error {

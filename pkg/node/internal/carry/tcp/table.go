@@ -23,6 +23,7 @@ const (
 	// From linux/inet_diag.h.
 	diagRequestSize, diagMessageSize = 56, 72
 	diagInfo, diagMD5, diagULP       = 2, 18, 19
+	diagOptions, optionTransparent   = 22, 1 << 5
 )
 
 // entry is a row of the kernel's table of connections.
@@ -71,6 +72,22 @@ func readTable(g *carry.Guest) (all []entry, err error) {
 // pending: the handshake is under way, or the connection waits for accept.
 func (e entry) pending() bool {
 	return e.inode == 0 && (e.state == synReceived || e.state == established || e.state == closeWait)
+}
+
+// diverted tells which connections a TPROXY rule may have led to a listener. A replay comes by the loopback device, and need not find it.
+func diverted(table []entry) func(entry) bool {
+	transparent, ordinary := false, map[uint16]bool{}
+	for _, l := range table {
+		if l.state != listening {
+			continue
+		}
+		if options := l.attrs.Get(diagOptions); len(options) > 0 && options[0]&optionTransparent != 0 {
+			transparent = true
+		} else {
+			ordinary[l.Local.Port()] = true
+		}
+	}
+	return func(e entry) bool { return transparent && e.pending() && !ordinary[e.Local.Port()] }
 }
 
 // orphaned: its owner has closed it, and the kernel finishes it.

@@ -78,6 +78,7 @@ func (*Unowned) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 // Busy implements [carry.Waiter].
 func (u *Unowned) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := table(g)
+	isDiverted := diverted(all)
 	all = slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return !e.pending() && (!e.orphaned() || e.unacked <= 1 || e.abandoned()) })
 	size := 0
 	for _, e := range all {
@@ -85,7 +86,7 @@ func (u *Unowned) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	waitForAll := g.Patient || !g.Supported(u) || len(all) > maxConnections || size > maxBytes
 	for _, e := range all {
-		if !waitForAll && e.device == 0 && !e.inFlight() {
+		if !waitForAll && e.device == 0 && !e.inFlight() && !isDiverted(e) {
 			continue
 		}
 		reason := "has closed the TCP connection %v, which is still sending"
@@ -150,15 +151,18 @@ type outgoing interface {
 	Next(packet.Flow, time.Time) (packet.Segment, error)
 }
 
-// probe learns a connection's sequence numbers: TCP answers a segment outside its window with an acknowledgment. One with
-// data is exempt from the rate limit.
-func probe(g *carry.Guest, capture outgoing, e entry) (s packet.Segment, err error) {
-	question := packet.Segment{Flags: packet.ACK, Data: []byte{0}}
+// question is a segment outside the window, which TCP answers with an acknowledgment. One with data is exempt from the rate limit.
+func (e entry) question() packet.Segment {
 	if e.state == synReceived { // there, a wrong acknowledgment is answered with a reset
-		question.Flags = 0
+		return packet.Segment{Data: []byte{0}}
 	}
+	return packet.Segment{Flags: packet.ACK, Data: []byte{0}}
+}
+
+// probe learns a connection's sequence numbers.
+func probe(g *carry.Guest, capture outgoing, e entry) (s packet.Segment, err error) {
 	capture.Flush()
-	if err := e.SendTCP(g, question); errors.Is(err, unix.EPERM) {
+	if err := e.SendTCP(g, e.question()); errors.Is(err, unix.EPERM) {
 		return s, packet.ErrSilent
 	} else if err != nil {
 		return s, err
