@@ -91,10 +91,11 @@ func TestPlansHaveTheGoals(t *testing.T) {
 }
 
 func TestQuickGoals(t *testing.T) {
-	gaps := []time.Duration{151, 50, 30, 41, 75, 176, 55, 60, 126, 1, 1, 60, 90, 0, 500, 50, 61}
+	gaps := []time.Duration{151, 50, 30, 50, 41, 50, 75, 50, 176, 50, 60, 50, 126, 50, 55, 1, 1, 60, 90, 0, 500, 50, 61}
 	var results []Result
 	for i, p := range quickParts(10) {
 		r := Result{MiB: p.mib, Setting: p.Setting, Ours: Summary{GapMedian: gaps[i] * ms, GapWorst: 2 * gaps[i] * ms}}
+		r.Moves = map[string][]Move{oursName: slices.Repeat([]Move{{Gap: gaps[i] * ms}}, p.runs[oursName])}
 		if p.runs[classicName] >= 5 {
 			r.Classic.GapMedian = 500 * ms
 		}
@@ -107,6 +108,12 @@ func TestQuickGoals(t *testing.T) {
 	if want := []string{"0.600 true", "0.820 false", "1.500 true", "3.520 false", "1.100 false", "1.200 true", "2.520 false",
 		"0.100 true", "0.302 false", "1.500 true", "- false", "2.000 true", "1.220 false"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+	for _, i := range []int{5, 7} { // the machine is slow around the 1,000 sleepers
+		results[i].Moves[oursName] = []Move{{Gap: 100 * ms}}
+	}
+	if all := quickGoals(results); !strings.HasPrefix(all[2].got, "0.750") || !strings.HasPrefix(all[0].got, "0.600") {
+		t.Errorf("not by the nearest baseline: %+v", all[:3])
 	}
 	var table strings.Builder
 	if err := writeGoals(&table, quickGoals(results)[4:5]); err != nil || !strings.Contains(table.String(), "no goal") || strings.Contains(table.String(), "reached") {

@@ -144,6 +144,9 @@ func run(ctx context.Context, o options) (err error) {
 		fmt.Println(shortPlan)
 	}
 	for _, more := range processes(parts) {
+		if o.plan == planQuick && more == thousand.Processes { // it takes a minute
+			continue
+		}
 		a, err := alone(ctx, b.c.Lab, more)
 		if err != nil {
 			return err

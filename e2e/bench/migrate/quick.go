@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -39,17 +40,29 @@ func oursOnly(s Setting, mib, runs int) part {
 	return part{Setting: s, mib: mib, runs: map[string]int{oursName: runs}}
 }
 
-// quickParts has at most so many moves in a part. The idle Redis has more than the others, since most goals depend on it.
+// quickParts has at most so many moves in a part. The machine's speed drifts, so the baseline is measured again around each row that depends on it.
 func quickParts(most int) []part {
-	n := min(5, most)
-	empty, crowd := oursOnly(idle, 0, min(9, most)), oursOnly(manyProcesses, 0, n)
+	n, few := min(5, most), min(3, most)
+	empty, crowd := oursOnly(baseline, 0, n), oursOnly(manyProcesses, 0, n)
 	empty.runs[classicName], crowd.runs[classicName] = n, n
 	parts := []part{crowd, empty}
-	for _, s := range []Setting{idle, manyProcesses, thousand, waking, forking, stockGuest, database} {
-		parts = append(parts, oursOnly(withTwins(s), 0, n))
+	for _, s := range []Setting{idle, manyProcesses, thousand, waking, stockGuest, database} {
+		parts = append(parts, oursOnly(withTwins(s), 0, n), oursOnly(baseline, 0, few))
 	}
-	return append(parts, oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
-		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n), oursOnly(misfit, 0, n), oursOnly(withTwins(misfit), 0, n))
+	return append(parts, oursOnly(withTwins(forking), 0, few), oursOnly(stockGuest, 0, few), oursOnly(database, 0, few), oursOnly(idle, goalMiB, few),
+		oursOnly(inTmpfs, 0, few), oursOnly(inSystemV, 0, few), oursOnly(heavyWriter, heavyMiB, few), oursOnly(misfit, 0, n), oursOnly(withTwins(misfit), 0, n))
+}
+
+// baselineAround is the median gap of the baseline's moves just before and after a row.
+func baselineAround(results []Result, s Setting) time.Duration {
+	at := slices.IndexFunc(results, func(r Result) bool { return r.MiB == 0 && r.Setting == s })
+	var moves []Move
+	for i, r := range results {
+		if at >= 0 && (i == at-1 || i == at+1) && r.MiB == 0 && r.Setting == baseline {
+			moves = append(moves, r.Moves[oursName]...)
+		}
+	}
+	return summarize(moves).GapMedian
 }
 
 // quickGoals are ratios to a baseline of the same run, or to the downtime goal. Pure.
@@ -80,7 +93,7 @@ func quickGoals(results []Result) []goal {
 		{"stock systemd guest", stockGuest, 1.2},
 		{"systemd and pgbench -c 4", database, 2.5},
 	} {
-		add(row.what+" with twins, by the idle Redis without", gap(0, withTwins(row.setting)), gap(0, baseline), row.limit)
+		add(row.what+" with twins, by the idle Redis without", gap(0, withTwins(row.setting)), baselineAround(results, withTwins(row.setting)), row.limit)
 	}
 	add("idle Redis, by runc + rsync", gap(0, idle), find(results, 0, idle).Classic.GapMedian, 0.10)
 	add("60 sleeping processes, by runc + rsync", gap(0, manyProcesses), find(results, 0, manyProcesses).Classic.GapMedian, 0.30)
