@@ -137,6 +137,7 @@ func writeOverview(w io.Writer, results []Result) error {
 	for _, r := range results {
 		if r.MiB == 0 && r.Setting == idle {
 			fmt.Fprintln(w, verdict(r))
+			break // the others are the baseline again, without the classic way
 		}
 	}
 	fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))

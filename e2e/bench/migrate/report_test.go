@@ -59,6 +59,18 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestOverviewHasOneVerdict(t *testing.T) {
+	first := Result{Setting: idle, Ours: Summary{GapMedian: 50 * ms}, Classic: Summary{GapMedian: 500 * ms}}
+	again := Result{Setting: idle, Ours: Summary{GapMedian: 60 * ms}}
+	var b strings.Builder
+	if err := writeOverview(&b, []Result{first, again}); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.String(); !strings.Contains(got, ": kept") || strings.Contains(got, "nothing to compare") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
 func TestParseSizes(t *testing.T) {
 	if got, err := parseSizes("0, 64,1024"); err != nil || len(got) != 3 || got[1] != 64 {
 		t.Errorf("got %v, %v", got, err)
