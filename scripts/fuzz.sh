@@ -5,9 +5,6 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 tags=${GOTAGS:?run it by: make fuzz}
 
-# Go before 1.27 may report the end of -fuzztime as a failure (go.dev/issue/75804). Any real one takes the place of that message.
-only_timed_out() { [[ $(sed -n '/^--- FAIL/,/^FAIL$/p' <<<"$1" | sed '1d;$d') == '    context deadline exceeded' ]]; }
-
 failed=0
 while IFS=: read -r file _ line; do
 	name=${line#func }
@@ -15,7 +12,7 @@ while IFS=: read -r file _ line; do
 	[[ $# == 0 || " $* " == *" $name "* ]] || continue
 	package=./$(dirname "$file")
 	# By default each input that reaches new code is minimized for up to a minute, in which nothing else is tried.
-	if out=$(go -C "$package" test -vet=off -tags "$tags,failpoints" -run '^$' -fuzz "^$name\$" -fuzztime "${FUZZTIME:-30s}" -fuzzminimizetime 50x 2>&1) || only_timed_out "$out"; then
+	if out=$(go -C "$package" test -vet=off -tags "$tags,failpoints" -run '^$' -fuzz "^$name\$" -fuzztime "${FUZZTIME:-30s}" -fuzzminimizetime 50x 2>&1); then
 		printf 'ok    %-32s %-18s %s\n' "$package" "$name" "$(grep -o 'execs: [0-9]*' <<<"$out" | tail -1)"
 	else
 		printf 'FAIL  %-32s %s\n%s\n' "$package" "$name" "$out"

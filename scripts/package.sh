@@ -11,7 +11,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/criu-source.sh
 umask 022
 stage=dist/stage
-nfpm_version=v2.44.1
+nfpm_version=v2.49.1
 nfpm=$VZ_CACHE/nfpm-$nfpm_version/nfpm
 
 # go_licences PACKAGE PROGRAM...: ours, and those of the modules linked into the programs.

@@ -250,7 +250,7 @@ func (p *process) death(l limits) error {
 	return fmt.Errorf("it cannot be read: its process has ended with %v: %.200s", p.cmd.ProcessState, first)
 }
 
-// starved tells by what a process has printed whether it was refused memory. Go 1.26's collector does not check that for its queue, and crashes there.
+// starved tells by what a process has printed whether it was refused memory. Go's collector does not check that for its queue, and crashes there.
 func starved(stderr string) bool {
 	return slices.ContainsFunc([]string{"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed", "runtime.(*spanqueue).trydrain"},
 		func(words string) bool { return strings.Contains(strings.ToLower(stderr), words) })

@@ -25,7 +25,6 @@ const (
 
 // logLayout is loaded when a group exists: only then has the kernel's module to be there.
 var logLayout = sync.OnceValues(func() (layout, error) {
-	defer btf.FlushKernelSpec()
 	spec, err := btf.LoadKernelSpec()
 	if err != nil {
 		return nil, err

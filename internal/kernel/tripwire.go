@@ -131,11 +131,11 @@ func (t *Tripwires) MissedPages() error { return missed(t.counters[len(t.counter
 
 func missed(counters []*ebpf.Program) error {
 	for _, p := range counters {
-		info, err := p.Info()
+		stats, err := p.Stats()
 		if err != nil {
 			return err
 		}
-		if n, _ := info.RecursionMisses(); n > 0 { // every kernel with the other programs tells it
+		if n := stats.RecursionMisses; n > 0 { // every kernel with the other programs counts these, also with statistics off
 			return fmt.Errorf("the kernel has not counted %d events", n)
 		}
 	}

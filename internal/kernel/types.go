@@ -23,7 +23,6 @@ type Types struct {
 
 // LoadIterator attaches the program that build returns to all tasks. Keep the result: parsing the kernel's BTF is slow.
 func LoadIterator(name string, build func(*Types) asm.Instructions) (_ *link.Iter, err error) {
-	defer btf.FlushKernelSpec()
 	var k Types
 	if k.spec, err = btf.LoadKernelSpec(); err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ suites:
 var smallTree = map[string]string{
 	listFile:                  smallList,
 	".gitignore":              "/bin/\n/ran\n",
-	"go.mod":                  "module example.org/m\n\ngo 1.26\n",
+	"go.mod":                  "module example.org/m\n\ngo 1.27\n",
 	"doc/page":                "text",
 	"script":                  "echo script >>ran",
 	"scripts/deps.sh":         "#!/bin/sh\necho deps:$* >>ran",

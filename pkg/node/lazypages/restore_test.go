@@ -135,12 +135,12 @@ func (m *moved) options(dir string) (*rpc.CriuOpts, func()) {
 		m.t.Fatal(err)
 	}
 	return &rpc.CriuOpts{
-			ImagesDirFd: proto.Int32(int32(images.Fd())), WorkDirFd: proto.Int32(int32(work.Fd())),
-			ManageCgroups: proto.Bool(true), ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(), LogLevel: proto.Int32(2),
-		}, func() {
-			images.Close()
-			work.Close()
-		}
+		ImagesDirFd: proto.Int32(int32(images.Fd())), WorkDirFd: proto.Int32(int32(work.Fd())),
+		ManageCgroups: proto.Bool(true), ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(), LogLevel: proto.Int32(2),
+	}, func() {
+		images.Close()
+		work.Close()
+	}
 }
 
 func (m *moved) dump() {

@@ -25,7 +25,7 @@ func writeTree(t *testing.T, files map[string]string) string {
 
 func TestAPI(t *testing.T) {
 	released := map[string]string{
-		"go.mod":                    "module example.org/m\n\ngo 1.26\n",
+		"go.mod":                    "module example.org/m\n\ngo 1.27\n",
 		"pkg/store/store.go":        "package store; const Format = 5; type Key struct{ Name string }; func Open(string) {}",
 		"pkg/cluster/cluster.go":    "package cluster; type Spec struct{ Throttle bool }",
 		"pkg/node/internal/x/x.go":  "package x; func X() {}",
@@ -56,7 +56,7 @@ func TestAPI(t *testing.T) {
 }
 
 func TestTypeMovedBehindAlias(t *testing.T) {
-	const mod, key = "module example.org/m\n\ngo 1.26\n", "type Key struct{ Name string }; func (Key) Valid() {}"
+	const mod, key = "module example.org/m\n\ngo 1.27\n", "type Key struct{ Name string }; func (Key) Valid() {}"
 	old := writeTree(t, map[string]string{"go.mod": mod, "proto/p.go": "package p", "pkg/store/s.go": "package store; func Open(Key) {}; " + key})
 	for _, tc := range []struct{ from, to, want string }{{"", "", ""}, {"string", "int", "Key.Name: changed"}, {"Valid", "valid", "Key.Valid: removed"}} {
 		changes, err := compareAPI(old, writeTree(t, map[string]string{"go.mod": mod, "proto/p.go": "package p",

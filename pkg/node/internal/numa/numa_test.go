@@ -23,7 +23,7 @@ var lines = map[string]struct {
 	"7f00 interleave:0-1 anon=4096 N0=4096\n":               {[]int32{0, 1}, true},
 	"7f00 interleave:0-1 anon=9 N0=9\n":                     {[]int32{0, 1}, false},
 	"7f00 weighted interleave:0-1 anon=9 N0=2000 N1=2100\n": {[]int32{0, 1}, false},
-	"7f00 prefer:1\n":                                       {[]int32{1}, false},
+	"7f00 prefer:1\n": {[]int32{1}, false},
 }
 
 func TestRegions(t *testing.T) {
