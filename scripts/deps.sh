@@ -13,7 +13,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 compiler='gcc libc6-dev pkg-config libseccomp-dev git make'
 protoc='protobuf-compiler libprotobuf-dev'
 criu="$compiler $protoc patch xz-utils libprotobuf-c-dev protobuf-c-compiler libnl-3-dev libnet1-dev libcap-dev uuid-dev"
-node='node=nodejs npm=npm'
 bootstrap='mmdebstrap debian-archive-keyring'
 qemu='qemu-system-x86 openssh-client e2fsprogs cpio zstd kmod busybox-static'
 archives='lzop squashfs-tools-ng libarchive-tools zstd acl attr'
@@ -22,14 +21,14 @@ archives='lzop squashfs-tools-ng libarchive-tools zstd acl attr'
 # The scripts run side by side.
 table="
 compiler                   | $compiler |
-page                       | $node |
+page                       | |
 protoc                     | $protoc |
-checks                     | $compiler $protoc $node shellcheck jq=jq | promtool.sh
+checks                     | $compiler $protoc shellcheck jq=jq | promtool.sh
 runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs |
 criu                       | $criu | criu.sh
 criu-stock                 | $criu | criu.sh stock
 test-tools                 | $bootstrap $archives iptables ipset ethtool btrfs-progs xfsprogs busybox-static redis-tools openssh-client dropbear-bin runc libsqlite3-dev kmod curl=curl jq=jq | bridge-filter.sh
-browser                    | $node chromium=chromium fonts-dejavu-core |
+browser                    | chromium=chromium fonts-dejavu-core |
 ansible                    | ansible-core |
 tofu                       | | tofu.sh
 restic                     | $bootstrap restic | restic.sh
@@ -52,7 +51,7 @@ vm-debian-13               | $bootstrap $qemu | vm-images.sh debian-13
 storage-servers            | $bootstrap | storage-servers.sh
 "
 
-# The Go toolchain is the one thing that Debian 12 cannot give.
+# Debian 12 has no Go that is new enough. Nor has it such a Node.js, which npm_packages checks.
 check_go() {
 	local want have
 	want=$(sed -n 's/^go \([0-9]*\.[0-9]*\).*/\1/p' go.mod)

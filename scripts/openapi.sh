@@ -5,6 +5,5 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../tools"
 # shellcheck source=common.sh
 . ../scripts/common.sh
 
-command -v npm >/dev/null || die "no npm: install Node.js 18 or newer"
 npm_packages
 go -C .. run ./pkg/master/internal/rest/openapi | node openapi/check.js

@@ -5,11 +5,12 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../web"
 # shellcheck source=common.sh
 . ../scripts/common.sh
 
-if ! command -v npm >/dev/null; then
-	[[ $1 == build ]] || die "no npm: install Node.js 18 or newer"
-	warn web "no npm, so vzmaster is built without its web page; run make as root, or install Node.js"
+if [[ $1 == build ]] && ! command -v npm >/dev/null; then
+	warn web "no npm, so vzmaster is built without its web page: install Node.js $(oldest_node) or newer"
 	exit
 fi
 npm_packages
+# openapi-typescript is among the tools: it needs the API of TypeScript 5, and the page is checked by TypeScript 7.
+[[ $1 != types ]] || (cd ../tools && npm_packages)
 [[ $1 != build ]] || rm -rf ../pkg/master/internal/webui/static/assets
 npm run --silent "$1"
