@@ -124,8 +124,9 @@ func TestLimitsOfTrees(t *testing.T) {
 // No limit of ours is about this. The process's own holds.
 func TestWindowTakesNoMemoryOfTheCaller(t *testing.T) {
 	limittest.Capped(t, func() {
-		lzma := "\x5d\x00\x00\x00\x70" + strings.Repeat("\xff", 8) + strings.Repeat("\x00", 100) // with a dictionary of 1,792 MiB
-		if err := walked(t, file(t, []byte(lzma))); !errors.Is(err, child.ErrMemory) {
+		// The dictionary grows with the output, up to the 1,792 MiB that this header names.
+		lzma := through(t, nil, `{ printf '\135\0\0\0\160'; head -c 520M /dev/zero | xz --format=lzma -0 | tail -c +6; } >"$0"`)
+		if err := walked(t, lzma); !errors.Is(err, child.ErrMemory) {
 			t.Error(err)
 		}
 	})
