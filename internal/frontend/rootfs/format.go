@@ -95,10 +95,13 @@ func (r *reader) identify(source string) (inner string, err error) {
 			return "", nil
 		}
 	}
-	for _, c := range []archives.Compression{archives.Gz{}, archives.Zstd{}, archives.Xz{}, archives.Bz2{}, archives.Lz4{}, archives.Lzip{}, archives.Sz{}} {
+	for _, c := range []archives.Compression{archives.Gz{}, archives.Zstd{}, archives.Xz{}, archives.Bz2{}, archives.Lzip{}, archives.Sz{}} {
 		if matches(c) {
 			return r.decompress(in, c.OpenReader)
 		}
+	}
+	if matches(archives.Lz4{}) {
+		return r.decompress(in, openLz4)
 	}
 	if bytes.HasPrefix(head, []byte("\x5d\x00\x00")) {
 		return r.decompress(in, func(in io.Reader) (io.ReadCloser, error) {
