@@ -93,14 +93,11 @@ debian_keyring() {
 	return 1
 }
 
-# oldest_node: the release of Node.js that the package.json of the current directory requires.
-oldest_node() { sed -n 's/^ *"node": ">=\([0-9]*\)".*/\1/p' package.json; }
-
 # npm_packages: installs the locked packages of the current directory, unless they are there.
 npm_packages() {
 	local want have
-	want=$(oldest_node)
-	command -v npm >/dev/null || die "no npm in PATH: install Node.js $want or newer"
+	want=$(sed -n 's/^ *"node": ">=\([0-9]*\)".*/\1/p' package.json)
+	hash node npm 2>/dev/null || die "no node or no npm in PATH: install Node.js $want or newer"
 	have=$(node --version)
 	printf '%s\n' "$want" "${have#v}" | sort -CV || die "node is $have: install Node.js $want or newer"
 	! cmp -s package-lock.json node_modules/.installed || return 0

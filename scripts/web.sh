@@ -5,10 +5,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../web"
 # shellcheck source=common.sh
 . ../scripts/common.sh
 
-if [[ $1 == build ]] && ! command -v npm >/dev/null; then
-	warn web "no npm, so vzmaster is built without its web page: install Node.js $(oldest_node) or newer"
-	exit
-fi
 npm_packages
 # openapi-typescript is among the tools: it needs the API of TypeScript 5, and the page is checked by TypeScript 7.
 [[ $1 != types ]] || (cd ../tools && npm_packages)
