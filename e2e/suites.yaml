@@ -393,15 +393,14 @@ suites:
     needs: [released-provider, tofu, debian-13-systemd]
     guards: [pkg/store, pkg/cluster, proto]
 
-  # The race detector. With one CPU, since Go 1.26 gives all timers of a synctest bubble one context of the detector, and crashes when two
-  # threads run them at once. What it finds does not depend on that.
+  # The race detector.
   - name: race-master
     groups: [race]
     minutes: 22
     load: computes
     packages: [./pkg/master/...]
     again: true
-    flags: [-race, -cpu=1]
+    flags: [-race]
     needs: [race]
     guards: [pkg/master]
   - name: race-node
@@ -410,7 +409,7 @@ suites:
     load: computes
     packages: [./pkg/node/...]
     again: true
-    flags: [-race, -cpu=1]
+    flags: [-race]
     needs: [race, restic, debian-redis]
     guards: [pkg/node]
   - name: race-migrate
@@ -419,7 +418,7 @@ suites:
     load: computes
     packages: [./pkg/migrate/...]
     again: true
-    flags: [-race, -cpu=1]
+    flags: [-race]
     needs: [race]
     guards: [pkg/migrate]
   - name: race-simulator
@@ -429,7 +428,7 @@ suites:
     packages: [./e2e/sim]
     args: [-short]
     again: true
-    flags: [-race, -cpu=1]
+    flags: [-race]
     needs: [race]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: race-daemons
