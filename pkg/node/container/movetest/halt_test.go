@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/limittest"
@@ -72,16 +73,13 @@ func (l *lan) witness() (unharmed func(when string)) {
 		}
 		return all
 	}
-	var before string
-	wait(t, func() bool {
-		before = describe()
-		return strings.Count(before, fmt.Sprint("call ", unix.SYS_EPOLL_WAIT, " ")) == 32
-	}, "32 waiting threads")
+	wait(t, func() bool { return strings.Count(describe(), fmt.Sprint("call ", unix.SYS_EPOLL_WAIT, " ")) == 32 }, "32 waiting threads")
+	before := describe() // the look that saw the last thread wait may have read its descriptors too early
 	return func(when string) {
 		t.Helper()
 		for end := time.Now().Add(10 * time.Second); describe() != before; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("%s: the processes were\n%.3000s\nand are\n%.3000s", when, before, describe())
+				t.Fatalf("%s: the processes have changed (-before +now):\n%s", when, cmp.Diff(before, describe()))
 			}
 		}
 	}
