@@ -68,7 +68,7 @@ CTID is a container's number or its name.`,
 		guest.EnterCommand(a), guest.ExecCommand(a), migration.MigrateCommand(a), health.VerifyCommand(a))
 	addGroup(root, "More Container", guest.ConsoleCommand(a), guest.FileCommand(a), guest.RunscriptCommand(a), backups.CloneCommand(a),
 		tasks.SuspendCommand(a), tasks.ResumeCommand(a), imports.ImportCommand(a), imports.ImportOpenVZCommand(a),
-		templates.Command(a), networks.Command(a))
+		templates.Command(a), networks.Command(a), networks.SecurityGroupCommand(a))
 	addGroup(root, "Storage and Backup", tasks.SnapshotCommand(a), tasks.VolumeCommand(a), containers.LayoutCommand(a), backups.BackupCommand(a),
 		backups.RestoreBackupCommand(a), backups.BackupScheduleCommand(a), tasks.CancelCommand(a))
 	addGroup(root, "Host Maintenance", hosts.NodeCommand(a), maintenance.EvacuateCommand(a), maintenance.RestoreNodeCommand(a), maintenance.RollingCommand(a),

@@ -23,6 +23,7 @@ var elsewhere = map[string]string{
 	"device-settings":  "the census has its probes",
 	"firewall-lists":   "the census has its probes",
 	"kernel-settings":  "the census has its probes",
+	"group-flows":      "it needs a security group: see TestSecurityGroups",
 	"listings":         "the end of a directory has another offset only on unlike file systems",
 	"service-dirs":     "it needs runit: see TestPublished",
 	"xsave-components": "few processors have such registers: see TestRegistersThatCRIUHasNoFieldFor",

@@ -42,6 +42,8 @@ type Network struct {
 	Interfaces []Interface `json:"interfaces,omitempty"` // beside eth0
 
 	Routes []string `json:"routes,omitempty"` // as [ParseRoute] reads them; stored from [Format6] on
+
+	SecurityGroups []string `json:"security_groups,omitempty"` // names of [SecurityGroup]s; stored from [Format6] on
 }
 
 // Spec is what the operator asked for. The leader checks it with [Spec.Validate] before it is stored.
@@ -231,4 +233,6 @@ type Usage struct {
 	Counters *Counters `json:"counters,omitempty"`
 	// Network is nil unless the guest has leases or lacks something.
 	Network *GuestNetwork `json:"network,omitempty"`
+	// Dropped is nil unless the container has security groups.
+	Dropped *FirewallDrops `json:"dropped,omitempty"`
 }

@@ -73,7 +73,7 @@ func (n Network) Needs() (names []string) {
 // Clone returns a deep copy.
 func (n Network) Clone() Network {
 	n.Addresses, n.Nameserver, n.Search, n.Interfaces = slices.Clone(n.Addresses), slices.Clone(n.Nameserver), slices.Clone(n.Search), slices.Clone(n.Interfaces)
-	n.Routes = slices.Clone(n.Routes)
+	n.Routes, n.SecurityGroups = slices.Clone(n.Routes), slices.Clone(n.SecurityGroups)
 	for i := range n.Interfaces {
 		n.Interfaces[i].Addresses = slices.Clone(n.Interfaces[i].Addresses)
 	}

@@ -119,6 +119,8 @@ var params = located([]Param{
 		Doc: "Up to 6 DNS search domains."},
 	{Field: FieldRoutes, Flag: "route", Arg: "PREFIX,via=ADDR[,dev=ethN]", None: "none", Example: "192.168.50.0/24,via=10.0.0.7", By: ByNetwork, Format: Format6, check: checkRoutes,
 		Doc: "Further routes, each by a gateway on the link. One counts while its interface has a fixed address of that IP version."},
+	{Field: FieldSecurityGroups, Flag: "security-group", Arg: "GROUP", None: "none", Kind: ParamSet, Example: "web ssh", By: ByNetwork, Format: Format6, check: checkSecurityGroups,
+		Doc: "Up to 8 security groups. With any, its interfaces let in only what their rules allow."},
 	{Field: FieldRate, Flag: "rate", None: "none", Unit: UnitBitRate, Min: MinRate, Max: MaxRate, Default: "no limit", Example: "100mbit", By: ByNetwork, Format: Format4,
 		Doc: "The limit of each interface in each direction."},
 	{Field: "privileged", Flag: "privileged", Effect: EffectFixed, Format: Format1,

@@ -100,6 +100,8 @@ type Setting struct {
 
 	Paused    string             `json:"paused,omitempty"` // see [RebalanceStatus.Paused]. Since [Format6]
 	Placement *PlacementSettings `json:"placement,omitempty"`
+
+	SecurityGroup *SecurityGroup `json:"security_group,omitempty"` // each is a setting of its own
 }
 
 // SettingRebalance is the name of the setting that has [Rebalance].

@@ -32,6 +32,7 @@ var steps = map[string][]Step{
 		AgentForget,
 
 		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostAdopt, HostKill, HostRetire, HostFill,
+		"host.load-rules",                    // of security groups
 		"host.ahead-mend", "host.ahead-dump", // of package ahead
 		"host.twins-resume", "host.twins-fit", "host.twins-make", "host.twins-compare", "host.twins-update", // of a stand-by restore
 		HostCapture, HostArchive, HostResume,

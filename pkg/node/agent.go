@@ -84,6 +84,7 @@ type Agent struct {
 	paths       pathWatch
 	networkNews chan struct{} // the networks have changed
 
+	firewall firewall
 	gateways *gateways // nil: the runtime cannot be one
 
 	guide    *identity.Guide // to the masters
@@ -183,7 +184,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	return &Agent{
 		cfg: cfg, rt: optionalOf(cfg.Runtime), log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
-		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
+		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1), firewall: firewall{news: make(chan struct{}, 1)},
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, workers: workers{},
 		prunes: map[string]*prune{}, desired: map[string]desiredMigration{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{}, trial: make(chan struct{}, 1), initialCopies: make(chan struct{}, initialCopies),
@@ -259,7 +260,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent runs", "address", a.info.Address, "boot", a.boot, "start", a.state.AgentStarts)
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return rpc.Serve(ctx, srv, lis) },
-		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.watchNetworks, a.gateways.run, a.keepRepositories,
+		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.watchNetworks, a.keepFirewall, a.gateways.run, a.keepRepositories,
 	}
 	if a.gossip != nil {
 		parts = append(parts, a.gossip.Run)
@@ -357,6 +358,9 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 		return nil, err
 	}
 	if r.Prunes, err = a.pruneReports(); err != nil {
+		return nil, err
+	}
+	if r.FirewallJson, err = a.firewallReport(); err != nil {
 		return nil, err
 	}
 	if r.ReplicasJson, err = a.replicaReports(); err != nil {

@@ -163,7 +163,7 @@ func differ(a, b map[string][]seenCopy) bool {
 
 func usagePB(u cluster.Usage) *vzpb.Usage {
 	return &vzpb.Usage{CpuNs: u.CPUNanos, MemoryBytes: u.MemoryBytes, DiskBytes: u.DiskBytes, Pids: u.Pids, NetRxBytes: u.NetRxBytes, NetTxBytes: u.NetTxBytes,
-		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes, Counters: countersPB(u.Counters), Network: guestNetworkPB(u.Network)}
+		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes, Counters: countersPB(u.Counters), Network: guestNetworkPB(u.Network), Dropped: dropsPB(u.Dropped)}
 }
 
 func guestNetworkPB(g *cluster.GuestNetwork) *vzpb.GuestNetwork {

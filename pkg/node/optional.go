@@ -7,6 +7,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/secgroup"
 )
 
 // FullRuntime is a [Runtime] with every optional interface that the agent and the migration runners look for. A missing method would
@@ -66,6 +67,7 @@ type optional struct {
 	room       inventory.RoomKeeper
 	prober     health.Prober
 	memory     inventory.MemoryKeeper
+	filters    *secgroup.Filters
 }
 
 func optionalOf(rt Runtime) (o optional) {
@@ -87,6 +89,7 @@ func optionalOf(rt Runtime) (o optional) {
 	o.shutdowner, _ = rt.(Shutdowner)
 	o.tasks, _ = rt.(TaskRunner)
 	o.inventory, o.prober = inventory.Of(rt), health.Of(rt)
+	o.filters = secgroup.Of(rt)
 	o.room, _ = o.inventory.(inventory.RoomKeeper)
 	o.memory, _ = o.inventory.(inventory.MemoryKeeper)
 	o.starts, _ = o.inventory.(inventory.StartChecker)

@@ -279,7 +279,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 		a.rt.follower.SetAgentsFormat(int(d.AgentsFormat))
 	}
 	a.watchPaths(d.HostPaths)
-	if err := cmp.Or(a.reserve(d.ReservedJson), a.defineNetworks(d.NetworksJson)); err != nil {
+	if err := cmp.Or(a.reserve(d.ReservedJson), a.defineNetworks(d.NetworksJson), a.defineGroups(d.FirewallJson)); err != nil {
 		return err
 	}
 	a.mu.Lock()

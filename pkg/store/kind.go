@@ -167,6 +167,9 @@ func cloneSetting(s cluster.Setting) cluster.Setting {
 	if s.Placement = cloneValue(s.Placement); s.Placement != nil {
 		s.Placement.Relax = slices.Clone(s.Placement.Relax)
 	}
+	if s.SecurityGroup != nil {
+		s.SecurityGroup = new(s.SecurityGroup.Clone())
+	}
 	return s
 }
 

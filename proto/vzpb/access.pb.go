@@ -133,15 +133,16 @@ func (Access_Changes) EnumDescriptor() ([]byte, []int) {
 type Operation_Object int32
 
 const (
-	Operation_OBJECT_UNSAID Operation_Object = 0 // an error
-	Operation_CONTAINER     Operation_Object = 1 // the audit log has its CTID, also where the request has its name
-	Operation_NODE          Operation_Object = 2
-	Operation_NETWORK       Operation_Object = 3
-	Operation_TEMPLATE      Operation_Object = 4
-	Operation_MASTER        Operation_Object = 5
-	Operation_SETTING       Operation_Object = 6
-	Operation_JOB           Operation_Object = 7
-	Operation_RESTRICTED    Operation_Object = 8 // users, keys and the like. There is no event, since only admins may know of it
+	Operation_OBJECT_UNSAID  Operation_Object = 0 // an error
+	Operation_CONTAINER      Operation_Object = 1 // the audit log has its CTID, also where the request has its name
+	Operation_NODE           Operation_Object = 2
+	Operation_NETWORK        Operation_Object = 3
+	Operation_TEMPLATE       Operation_Object = 4
+	Operation_MASTER         Operation_Object = 5
+	Operation_SETTING        Operation_Object = 6
+	Operation_JOB            Operation_Object = 7
+	Operation_RESTRICTED     Operation_Object = 8 // users, keys and the like. There is no event, since only admins may know of it
+	Operation_SECURITY_GROUP Operation_Object = 9
 )
 
 // Enum value maps for Operation_Object.
@@ -156,17 +157,19 @@ var (
 		6: "SETTING",
 		7: "JOB",
 		8: "RESTRICTED",
+		9: "SECURITY_GROUP",
 	}
 	Operation_Object_value = map[string]int32{
-		"OBJECT_UNSAID": 0,
-		"CONTAINER":     1,
-		"NODE":          2,
-		"NETWORK":       3,
-		"TEMPLATE":      4,
-		"MASTER":        5,
-		"SETTING":       6,
-		"JOB":           7,
-		"RESTRICTED":    8,
+		"OBJECT_UNSAID":  0,
+		"CONTAINER":      1,
+		"NODE":           2,
+		"NETWORK":        3,
+		"TEMPLATE":       4,
+		"MASTER":         5,
+		"SETTING":        6,
+		"JOB":            7,
+		"RESTRICTED":     8,
+		"SECURITY_GROUP": 9,
 	}
 )
 
@@ -557,12 +560,12 @@ const file_access_proto_rawDesc = "" +
 	"\x06UNSAID\x10\x00\x12\v\n" +
 	"\aNOTHING\x10\x01\x12\f\n" +
 	"\bRECORDED\x10\x02\x12\f\n" +
-	"\bSECURITY\x10\x03\"\xf0\x03\n" +
+	"\bSECURITY\x10\x03\"\x84\x04\n" +
 	"\tOperation\x12/\n" +
 	"\x06object\x18\x01 \x01(\x0e2\x17.vz.v1.Operation.ObjectR\x06object\x12&\n" +
 	"\x03job\x18\x02 \x01(\x0e2\x14.vz.v1.Operation.JobR\x03job\x12\x18\n" +
 	"\aactions\x18\x03 \x03(\tR\aactions\x12\x14\n" +
-	"\x05title\x18\x04 \x01(\tR\x05title\"\x81\x01\n" +
+	"\x05title\x18\x04 \x01(\tR\x05title\"\x95\x01\n" +
 	"\x06Object\x12\x11\n" +
 	"\rOBJECT_UNSAID\x10\x00\x12\r\n" +
 	"\tCONTAINER\x10\x01\x12\b\n" +
@@ -574,7 +577,8 @@ const file_access_proto_rawDesc = "" +
 	"\aSETTING\x10\x06\x12\a\n" +
 	"\x03JOB\x10\a\x12\x0e\n" +
 	"\n" +
-	"RESTRICTED\x10\b\"\xd5\x01\n" +
+	"RESTRICTED\x10\b\x12\x12\n" +
+	"\x0eSECURITY_GROUP\x10\t\"\xd5\x01\n" +
 	"\x03Job\x12\x0e\n" +
 	"\n" +
 	"JOB_UNSAID\x10\x00\x12\b\n" +

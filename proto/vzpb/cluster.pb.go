@@ -6034,7 +6034,7 @@ var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\x12notification.proto\x1a\x0erecovery.proto\x1a\rreplica.proto\x1a\n" +
+	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\x12notification.proto\x1a\x0erecovery.proto\x1a\rreplica.proto\x1a\x13securitygroup.proto\x1a\n" +
 	"user.proto\x1a\tweb.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
@@ -6428,7 +6428,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x8em\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xb2q\n" +
 	"\aCluster\x12C\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\f\xea\xe0\x18\b\b\x01\x10\x010\x01`\x01\x12J\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\n" +
@@ -6446,7 +6446,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"AddForward\x12\x18.vz.v1.AddForwardRequest\x1a\x16.vz.v1.ForwardResponse\"Q\xea\xe0\x185\b\x030\x02:\anetworkB\bprotocolB\x04portB\tcontainerB\vtarget_port\xf2\xe0\x18\x14\b\x03\x10\x01\"\x0eforward a port\x12Q\n" +
 	"\fListForwards\x12\x1a.vz.v1.ListForwardsRequest\x1a\x1b.vz.v1.ListForwardsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12\x8d\x01\n" +
-	"\rRemoveForward\x12\x1b.vz.v1.RemoveForwardRequest\x1a\x1c.vz.v1.RemoveForwardResponse\"A\xea\xe0\x18\x1d\b\x030\x02:\anetworkB\bprotocolB\x04port\xf2\xe0\x18\x1c\b\x03\x10\x01\"\x16stop forwarding a port\x12\xb1\x01\n" +
+	"\rRemoveForward\x12\x1b.vz.v1.RemoveForwardRequest\x1a\x1c.vz.v1.RemoveForwardResponse\"A\xea\xe0\x18\x1d\b\x030\x02:\anetworkB\bprotocolB\x04port\xf2\xe0\x18\x1c\b\x03\x10\x01\"\x16stop forwarding a port\x12\x90\x01\n" +
+	"\x13CreateSecurityGroup\x12!.vz.v1.CreateSecurityGroupRequest\x1a\x1c.vz.v1.SecurityGroupResponse\"8\xea\xe0\x18\x11\b\x020\x02:\x04nameB\x05rules\xf2\xe0\x18\x1f\b\t\x10\x01\"\x19create the security group\x12c\n" +
+	"\x12ListSecurityGroups\x12 .vz.v1.ListSecurityGroupsRequest\x1a!.vz.v1.ListSecurityGroupsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12\x97\x01\n" +
+	"\x10SetSecurityGroup\x12\x1e.vz.v1.SetSecurityGroupRequest\x1a\x1c.vz.v1.SecurityGroupResponse\"E\xea\xe0\x18\x1e\b\x020\x02:\x04nameB\x03addB\x06removeB\x05clear\xf2\xe0\x18\x1f\b\t\x10\x01\"\x19change the security group\x12\x8f\x01\n" +
+	"\x13RemoveSecurityGroup\x12!.vz.v1.RemoveSecurityGroupRequest\x1a\".vz.v1.RemoveSecurityGroupResponse\"1\xea\xe0\x18\n" +
+	"\b\x020\x02:\x04name\xf2\xe0\x18\x1f\b\t\x10\x01\"\x19remove the security group\x12\xb1\x01\n" +
 	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"q\xea\xe0\x18R\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\roptions.relaxB\x0eoptions.reason\xf2\xe0\x18\x17\b\x02\x10g\"\x11evacuate the node\x12\x99\x01\n" +
 	"\x12RehearseEvacuation\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"O\xea\xe0\x18+\b\x020\x02:\x05nodesB\x05applyB\adry_runB\x0eoptions.reason\xf2\xe0\x18\x1c\b\x02\x10g\"\x16rehearse an evacuation\x12\x99\x01\n" +
 	"\vRestoreNode\x12\x19.vz.v1.RestoreNodeRequest\x1a\x1a.vz.v1.MaintenanceResponse\"S\xea\xe0\x18+\b\x020\x02:\x04nodeB\x04modeB\adry_runB\x10options.fallback\xf2\xe0\x18 \b\x02\x10g\"\x1areturn the node to service\x12T\n" +
@@ -6733,72 +6738,79 @@ var file_cluster_proto_goTypes = []any{
 	(*AddForwardRequest)(nil),            // 115: vz.v1.AddForwardRequest
 	(*ListForwardsRequest)(nil),          // 116: vz.v1.ListForwardsRequest
 	(*RemoveForwardRequest)(nil),         // 117: vz.v1.RemoveForwardRequest
-	(*EvacuateRequest)(nil),              // 118: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 119: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 120: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 121: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 122: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 123: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 124: vz.v1.ControlRollingRequest
-	(*TaskRequest)(nil),                  // 125: vz.v1.TaskRequest
-	(*ContainerSnapshotRequest)(nil),     // 126: vz.v1.ContainerSnapshotRequest
-	(*BackupPolicyRequest)(nil),          // 127: vz.v1.BackupPolicyRequest
-	(*ListBackupPoliciesRequest)(nil),    // 128: vz.v1.ListBackupPoliciesRequest
-	(*BackupQuery)(nil),                  // 129: vz.v1.BackupQuery
-	(*RestoreStoredRequest)(nil),         // 130: vz.v1.RestoreStoredRequest
-	(*PlanRecoveryRequest)(nil),          // 131: vz.v1.PlanRecoveryRequest
-	(*RecoverNodeRequest)(nil),           // 132: vz.v1.RecoverNodeRequest
-	(*SetNotifyTargetRequest)(nil),       // 133: vz.v1.SetNotifyTargetRequest
-	(*RemoveNotifyTargetRequest)(nil),    // 134: vz.v1.RemoveNotifyTargetRequest
-	(*TestNotifyTargetRequest)(nil),      // 135: vz.v1.TestNotifyTargetRequest
-	(*ListNotifyTargetsRequest)(nil),     // 136: vz.v1.ListNotifyTargetsRequest
-	(*WatchTaskRequest)(nil),             // 137: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 138: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 139: vz.v1.CloneRequest
-	(*FailoverRequest)(nil),              // 140: vz.v1.FailoverRequest
-	(*ListCopiesRequest)(nil),            // 141: vz.v1.ListCopiesRequest
-	(*AdoptRequest)(nil),                 // 142: vz.v1.AdoptRequest
-	(*DropKeptRequest)(nil),              // 143: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),     // 144: vz.v1.PrepareEvacuationRequest
-	(*AddUserRequest)(nil),               // 145: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 146: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 147: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 148: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 149: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 150: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 151: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 152: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 153: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 154: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 155: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 156: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 157: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 158: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 159: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 160: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 161: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 162: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 163: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 164: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 165: vz.v1.RollingResponse
-	(*BackupPoliciesResponse)(nil),       // 166: vz.v1.BackupPoliciesResponse
-	(*ListBackupsResponse)(nil),          // 167: vz.v1.ListBackupsResponse
-	(*BackupResponse)(nil),               // 168: vz.v1.BackupResponse
-	(*PlanRecoveryResponse)(nil),         // 169: vz.v1.PlanRecoveryResponse
-	(*NotifyTargetsResponse)(nil),        // 170: vz.v1.NotifyTargetsResponse
-	(*TaskStatus)(nil),                   // 171: vz.v1.TaskStatus
-	(*ListCopiesResponse)(nil),           // 172: vz.v1.ListCopiesResponse
-	(*PrepareEvacuationResponse)(nil),    // 173: vz.v1.PrepareEvacuationResponse
-	(*UserResponse)(nil),                 // 174: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 175: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 176: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 177: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 178: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 179: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 180: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 181: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 182: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 183: vz.v1.GetUsageHistoryResponse
+	(*CreateSecurityGroupRequest)(nil),   // 118: vz.v1.CreateSecurityGroupRequest
+	(*ListSecurityGroupsRequest)(nil),    // 119: vz.v1.ListSecurityGroupsRequest
+	(*SetSecurityGroupRequest)(nil),      // 120: vz.v1.SetSecurityGroupRequest
+	(*RemoveSecurityGroupRequest)(nil),   // 121: vz.v1.RemoveSecurityGroupRequest
+	(*EvacuateRequest)(nil),              // 122: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 123: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 124: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 125: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 126: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 127: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 128: vz.v1.ControlRollingRequest
+	(*TaskRequest)(nil),                  // 129: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),     // 130: vz.v1.ContainerSnapshotRequest
+	(*BackupPolicyRequest)(nil),          // 131: vz.v1.BackupPolicyRequest
+	(*ListBackupPoliciesRequest)(nil),    // 132: vz.v1.ListBackupPoliciesRequest
+	(*BackupQuery)(nil),                  // 133: vz.v1.BackupQuery
+	(*RestoreStoredRequest)(nil),         // 134: vz.v1.RestoreStoredRequest
+	(*PlanRecoveryRequest)(nil),          // 135: vz.v1.PlanRecoveryRequest
+	(*RecoverNodeRequest)(nil),           // 136: vz.v1.RecoverNodeRequest
+	(*SetNotifyTargetRequest)(nil),       // 137: vz.v1.SetNotifyTargetRequest
+	(*RemoveNotifyTargetRequest)(nil),    // 138: vz.v1.RemoveNotifyTargetRequest
+	(*TestNotifyTargetRequest)(nil),      // 139: vz.v1.TestNotifyTargetRequest
+	(*ListNotifyTargetsRequest)(nil),     // 140: vz.v1.ListNotifyTargetsRequest
+	(*WatchTaskRequest)(nil),             // 141: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 142: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 143: vz.v1.CloneRequest
+	(*FailoverRequest)(nil),              // 144: vz.v1.FailoverRequest
+	(*ListCopiesRequest)(nil),            // 145: vz.v1.ListCopiesRequest
+	(*AdoptRequest)(nil),                 // 146: vz.v1.AdoptRequest
+	(*DropKeptRequest)(nil),              // 147: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 148: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 149: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 150: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 151: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 152: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 153: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 154: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 155: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 156: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 157: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 158: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 159: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 160: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 161: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 162: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 163: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 164: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 165: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 166: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 167: vz.v1.RemoveForwardResponse
+	(*SecurityGroupResponse)(nil),        // 168: vz.v1.SecurityGroupResponse
+	(*ListSecurityGroupsResponse)(nil),   // 169: vz.v1.ListSecurityGroupsResponse
+	(*RemoveSecurityGroupResponse)(nil),  // 170: vz.v1.RemoveSecurityGroupResponse
+	(*MaintenanceResponse)(nil),          // 171: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 172: vz.v1.RollingResponse
+	(*BackupPoliciesResponse)(nil),       // 173: vz.v1.BackupPoliciesResponse
+	(*ListBackupsResponse)(nil),          // 174: vz.v1.ListBackupsResponse
+	(*BackupResponse)(nil),               // 175: vz.v1.BackupResponse
+	(*PlanRecoveryResponse)(nil),         // 176: vz.v1.PlanRecoveryResponse
+	(*NotifyTargetsResponse)(nil),        // 177: vz.v1.NotifyTargetsResponse
+	(*TaskStatus)(nil),                   // 178: vz.v1.TaskStatus
+	(*ListCopiesResponse)(nil),           // 179: vz.v1.ListCopiesResponse
+	(*PrepareEvacuationResponse)(nil),    // 180: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 181: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 182: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 183: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 184: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 185: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 186: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 187: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 188: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 189: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 190: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -6832,246 +6844,254 @@ var file_cluster_proto_depIdxs = []int32{
 	115, // 28: vz.v1.Cluster.AddForward:input_type -> vz.v1.AddForwardRequest
 	116, // 29: vz.v1.Cluster.ListForwards:input_type -> vz.v1.ListForwardsRequest
 	117, // 30: vz.v1.Cluster.RemoveForward:input_type -> vz.v1.RemoveForwardRequest
-	118, // 31: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	118, // 32: vz.v1.Cluster.RehearseEvacuation:input_type -> vz.v1.EvacuateRequest
-	119, // 33: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	120, // 34: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	121, // 35: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	122, // 36: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	122, // 37: vz.v1.Cluster.PlanRolling:input_type -> vz.v1.StartRollingRequest
-	123, // 38: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	124, // 39: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
-	27,  // 40: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	32,  // 41: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	30,  // 42: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
-	33,  // 43: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	35,  // 44: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	37,  // 45: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	38,  // 46: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	40,  // 47: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	40,  // 48: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	40,  // 49: vz.v1.Cluster.RestartContainer:input_type -> vz.v1.ContainerOpRequest
-	40,  // 50: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	43,  // 51: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	125, // 52: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
-	126, // 53: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	126, // 54: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	126, // 55: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	41,  // 56: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
-	42,  // 57: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
-	109, // 58: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	109, // 59: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	127, // 60: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
-	128, // 61: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
-	129, // 62: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
-	129, // 63: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
-	130, // 64: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
-	131, // 65: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
-	132, // 66: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
-	133, // 67: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
-	134, // 68: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
-	135, // 69: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
-	136, // 70: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
-	125, // 71: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	137, // 72: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	125, // 73: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	138, // 74: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	139, // 75: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	45,  // 76: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	47,  // 77: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	49,  // 78: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	49,  // 79: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
-	51,  // 80: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	53,  // 81: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 82: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 83: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 84: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 85: vz.v1.Cluster.RunBatch:input_type -> vz.v1.RunBatchRequest
-	8,   // 86: vz.v1.Cluster.WatchBatch:input_type -> vz.v1.WatchBatchRequest
-	10,  // 87: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	11,  // 88: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	13,  // 89: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	14,  // 90: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	16,  // 91: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
-	17,  // 92: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
-	19,  // 93: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	54,  // 94: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	56,  // 95: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	58,  // 96: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	60,  // 97: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	61,  // 98: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	63,  // 99: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	65,  // 100: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	140, // 101: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
-	141, // 102: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
-	142, // 103: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
-	143, // 104: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
-	144, // 105: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
-	86,  // 106: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	87,  // 107: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	67,  // 108: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	145, // 109: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	146, // 110: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	147, // 111: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	148, // 112: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	149, // 113: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	150, // 114: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	151, // 115: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	152, // 116: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	153, // 117: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	154, // 118: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	155, // 119: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	155, // 120: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	69,  // 121: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	71,  // 122: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	73,  // 123: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	75,  // 124: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	77,  // 125: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	79,  // 126: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	80,  // 127: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	81,  // 128: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	83,  // 129: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	156, // 130: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	157, // 131: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	157, // 132: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	84,  // 133: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	89,  // 134: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	33,  // 135: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	90,  // 136: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	92,  // 137: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	92,  // 138: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	94,  // 139: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
-	95,  // 140: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
-	97,  // 141: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	98,  // 142: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	100, // 143: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	101, // 144: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	22,  // 145: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	24,  // 146: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	25,  // 147: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	158, // 148: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	159, // 149: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	158, // 150: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	160, // 151: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	161, // 152: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	162, // 153: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	163, // 154: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	164, // 155: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	164, // 156: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	164, // 157: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	164, // 158: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	164, // 159: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	165, // 160: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	165, // 161: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
-	165, // 162: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	165, // 163: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	28,  // 164: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	29,  // 165: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	31,  // 166: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	34,  // 167: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 168: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	34,  // 169: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 170: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 171: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 172: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 173: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 174: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	44,  // 175: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	34,  // 176: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 177: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 178: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 179: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 180: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 181: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 182: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	34,  // 183: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	166, // 184: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	166, // 185: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	167, // 186: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	168, // 187: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	34,  // 188: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	169, // 189: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
-	9,   // 190: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
-	170, // 191: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	170, // 192: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	170, // 193: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	170, // 194: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	34,  // 195: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	171, // 196: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	171, // 197: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	34,  // 198: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	171, // 199: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	46,  // 200: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	48,  // 201: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	50,  // 202: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	50,  // 203: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	52,  // 204: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	50,  // 205: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 206: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 207: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 208: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 209: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
-	9,   // 210: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
-	12,  // 211: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 212: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	15,  // 213: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 214: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	18,  // 215: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	18,  // 216: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	20,  // 217: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	55,  // 218: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	57,  // 219: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	59,  // 220: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	59,  // 221: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	62,  // 222: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	64,  // 223: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	66,  // 224: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	34,  // 225: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	172, // 226: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
-	34,  // 227: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 228: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	173, // 229: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	88,  // 230: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	88,  // 231: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	68,  // 232: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	174, // 233: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	174, // 234: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	174, // 235: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	175, // 236: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	176, // 237: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	177, // 238: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	178, // 239: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	179, // 240: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	177, // 241: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	180, // 242: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	181, // 243: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	181, // 244: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	70,  // 245: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	72,  // 246: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	74,  // 247: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	76,  // 248: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	78,  // 249: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 250: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 251: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	82,  // 252: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	82,  // 253: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	182, // 254: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	183, // 255: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	183, // 256: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	85,  // 257: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	25,  // 258: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	36,  // 259: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	91,  // 260: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	93,  // 261: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	93,  // 262: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	96,  // 263: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
-	96,  // 264: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
-	99,  // 265: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	99,  // 266: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 267: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	102, // 268: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	145, // [145:269] is the sub-list for method output_type
-	21,  // [21:145] is the sub-list for method input_type
+	118, // 31: vz.v1.Cluster.CreateSecurityGroup:input_type -> vz.v1.CreateSecurityGroupRequest
+	119, // 32: vz.v1.Cluster.ListSecurityGroups:input_type -> vz.v1.ListSecurityGroupsRequest
+	120, // 33: vz.v1.Cluster.SetSecurityGroup:input_type -> vz.v1.SetSecurityGroupRequest
+	121, // 34: vz.v1.Cluster.RemoveSecurityGroup:input_type -> vz.v1.RemoveSecurityGroupRequest
+	122, // 35: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	122, // 36: vz.v1.Cluster.RehearseEvacuation:input_type -> vz.v1.EvacuateRequest
+	123, // 37: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	124, // 38: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	125, // 39: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	126, // 40: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	126, // 41: vz.v1.Cluster.PlanRolling:input_type -> vz.v1.StartRollingRequest
+	127, // 42: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	128, // 43: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	27,  // 44: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	32,  // 45: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	30,  // 46: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	33,  // 47: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	35,  // 48: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	37,  // 49: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	38,  // 50: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	40,  // 51: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	40,  // 52: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	40,  // 53: vz.v1.Cluster.RestartContainer:input_type -> vz.v1.ContainerOpRequest
+	40,  // 54: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	43,  // 55: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	129, // 56: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
+	130, // 57: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	130, // 58: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	130, // 59: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	41,  // 60: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
+	42,  // 61: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
+	109, // 62: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	109, // 63: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	131, // 64: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
+	132, // 65: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
+	133, // 66: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
+	133, // 67: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
+	134, // 68: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
+	135, // 69: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
+	136, // 70: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
+	137, // 71: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
+	138, // 72: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
+	139, // 73: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
+	140, // 74: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
+	129, // 75: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	141, // 76: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	129, // 77: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	142, // 78: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	143, // 79: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	45,  // 80: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	47,  // 81: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	49,  // 82: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	49,  // 83: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
+	51,  // 84: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	53,  // 85: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 86: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 87: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 88: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 89: vz.v1.Cluster.RunBatch:input_type -> vz.v1.RunBatchRequest
+	8,   // 90: vz.v1.Cluster.WatchBatch:input_type -> vz.v1.WatchBatchRequest
+	10,  // 91: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	11,  // 92: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	13,  // 93: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	14,  // 94: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	16,  // 95: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	17,  // 96: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	19,  // 97: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	54,  // 98: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	56,  // 99: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	58,  // 100: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	60,  // 101: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	61,  // 102: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	63,  // 103: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	65,  // 104: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	144, // 105: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
+	145, // 106: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
+	146, // 107: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
+	147, // 108: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	148, // 109: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	86,  // 110: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	87,  // 111: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	67,  // 112: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	149, // 113: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	150, // 114: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	151, // 115: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	152, // 116: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	153, // 117: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	154, // 118: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	155, // 119: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	156, // 120: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	157, // 121: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	158, // 122: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	159, // 123: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	159, // 124: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	69,  // 125: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	71,  // 126: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	73,  // 127: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	75,  // 128: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	77,  // 129: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	79,  // 130: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	80,  // 131: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	81,  // 132: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	83,  // 133: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	160, // 134: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	161, // 135: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	161, // 136: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	84,  // 137: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	89,  // 138: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	33,  // 139: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	90,  // 140: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	92,  // 141: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	92,  // 142: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	94,  // 143: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
+	95,  // 144: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
+	97,  // 145: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	98,  // 146: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	100, // 147: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	101, // 148: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	22,  // 149: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	24,  // 150: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	25,  // 151: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	162, // 152: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	163, // 153: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	162, // 154: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	164, // 155: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	165, // 156: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	166, // 157: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	167, // 158: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	168, // 159: vz.v1.Cluster.CreateSecurityGroup:output_type -> vz.v1.SecurityGroupResponse
+	169, // 160: vz.v1.Cluster.ListSecurityGroups:output_type -> vz.v1.ListSecurityGroupsResponse
+	168, // 161: vz.v1.Cluster.SetSecurityGroup:output_type -> vz.v1.SecurityGroupResponse
+	170, // 162: vz.v1.Cluster.RemoveSecurityGroup:output_type -> vz.v1.RemoveSecurityGroupResponse
+	171, // 163: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	171, // 164: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	171, // 165: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	171, // 166: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	171, // 167: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	172, // 168: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	172, // 169: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
+	172, // 170: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	172, // 171: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	28,  // 172: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	29,  // 173: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	31,  // 174: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	34,  // 175: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 176: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	34,  // 177: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 178: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 179: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 180: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 181: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 182: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	44,  // 183: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	34,  // 184: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 185: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 186: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 187: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 188: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 189: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 190: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	34,  // 191: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	173, // 192: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	173, // 193: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	174, // 194: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	175, // 195: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	34,  // 196: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	176, // 197: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	9,   // 198: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
+	177, // 199: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	177, // 200: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	177, // 201: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	177, // 202: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	34,  // 203: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	178, // 204: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	178, // 205: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	34,  // 206: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	178, // 207: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	46,  // 208: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	48,  // 209: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	50,  // 210: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	50,  // 211: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	52,  // 212: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	50,  // 213: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 214: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 215: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 216: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 217: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
+	9,   // 218: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
+	12,  // 219: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 220: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	15,  // 221: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 222: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	18,  // 223: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	18,  // 224: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	20,  // 225: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	55,  // 226: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	57,  // 227: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	59,  // 228: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	59,  // 229: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	62,  // 230: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	64,  // 231: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	66,  // 232: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	34,  // 233: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	179, // 234: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
+	34,  // 235: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 236: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	180, // 237: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	88,  // 238: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	88,  // 239: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	68,  // 240: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	181, // 241: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	181, // 242: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	181, // 243: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	182, // 244: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	183, // 245: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	184, // 246: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	185, // 247: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	186, // 248: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	184, // 249: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	187, // 250: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	188, // 251: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	188, // 252: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	70,  // 253: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	72,  // 254: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	74,  // 255: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	76,  // 256: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	78,  // 257: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 258: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 259: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	82,  // 260: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	82,  // 261: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	189, // 262: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	190, // 263: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	190, // 264: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	85,  // 265: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	25,  // 266: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	36,  // 267: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	91,  // 268: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	93,  // 269: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	93,  // 270: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	96,  // 271: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
+	96,  // 272: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
+	99,  // 273: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	99,  // 274: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 275: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	102, // 276: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	149, // [149:277] is the sub-list for method output_type
+	21,  // [21:149] is the sub-list for method input_type
 	21,  // [21:21] is the sub-list for extension type_name
 	21,  // [21:21] is the sub-list for extension extendee
 	0,   // [0:21] is the sub-list for field type_name
@@ -7090,6 +7110,7 @@ func file_cluster_proto_init() {
 	file_notification_proto_init()
 	file_recovery_proto_init()
 	file_replica_proto_init()
+	file_securitygroup_proto_init()
 	file_user_proto_init()
 	file_web_proto_init()
 	file_cluster_proto_msgTypes[32].OneofWrappers = []any{

@@ -38,6 +38,10 @@ const (
 	Cluster_AddForward_FullMethodName               = "/vz.v1.Cluster/AddForward"
 	Cluster_ListForwards_FullMethodName             = "/vz.v1.Cluster/ListForwards"
 	Cluster_RemoveForward_FullMethodName            = "/vz.v1.Cluster/RemoveForward"
+	Cluster_CreateSecurityGroup_FullMethodName      = "/vz.v1.Cluster/CreateSecurityGroup"
+	Cluster_ListSecurityGroups_FullMethodName       = "/vz.v1.Cluster/ListSecurityGroups"
+	Cluster_SetSecurityGroup_FullMethodName         = "/vz.v1.Cluster/SetSecurityGroup"
+	Cluster_RemoveSecurityGroup_FullMethodName      = "/vz.v1.Cluster/RemoveSecurityGroup"
 	Cluster_Evacuate_FullMethodName                 = "/vz.v1.Cluster/Evacuate"
 	Cluster_RehearseEvacuation_FullMethodName       = "/vz.v1.Cluster/RehearseEvacuation"
 	Cluster_RestoreNode_FullMethodName              = "/vz.v1.Cluster/RestoreNode"
@@ -173,6 +177,12 @@ type ClusterClient interface {
 	AddForward(ctx context.Context, in *AddForwardRequest, opts ...grpc.CallOption) (*ForwardResponse, error)
 	ListForwards(ctx context.Context, in *ListForwardsRequest, opts ...grpc.CallOption) (*ListForwardsResponse, error)
 	RemoveForward(ctx context.Context, in *RemoveForwardRequest, opts ...grpc.CallOption) (*RemoveForwardResponse, error)
+	CreateSecurityGroup(ctx context.Context, in *CreateSecurityGroupRequest, opts ...grpc.CallOption) (*SecurityGroupResponse, error)
+	// ListSecurityGroups with `name` set returns one group with its members, or NOT_FOUND.
+	ListSecurityGroups(ctx context.Context, in *ListSecurityGroupsRequest, opts ...grpc.CallOption) (*ListSecurityGroupsResponse, error)
+	// SetSecurityGroup answers when the nodes of its members have the new rules. A group with a privileged member needs an admin.
+	SetSecurityGroup(ctx context.Context, in *SetSecurityGroupRequest, opts ...grpc.CallOption) (*SecurityGroupResponse, error)
+	RemoveSecurityGroup(ctx context.Context, in *RemoveSecurityGroupRequest, opts ...grpc.CallOption) (*RemoveSecurityGroupResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
 	// RehearseEvacuation plans as Evacuate does, and starts a job that rehearses each move. It cordons nothing.
@@ -485,6 +495,46 @@ func (c *clusterClient) RemoveForward(ctx context.Context, in *RemoveForwardRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveForwardResponse)
 	err := c.cc.Invoke(ctx, Cluster_RemoveForward_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CreateSecurityGroup(ctx context.Context, in *CreateSecurityGroupRequest, opts ...grpc.CallOption) (*SecurityGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SecurityGroupResponse)
+	err := c.cc.Invoke(ctx, Cluster_CreateSecurityGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListSecurityGroups(ctx context.Context, in *ListSecurityGroupsRequest, opts ...grpc.CallOption) (*ListSecurityGroupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSecurityGroupsResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListSecurityGroups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetSecurityGroup(ctx context.Context, in *SetSecurityGroupRequest, opts ...grpc.CallOption) (*SecurityGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SecurityGroupResponse)
+	err := c.cc.Invoke(ctx, Cluster_SetSecurityGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RemoveSecurityGroup(ctx context.Context, in *RemoveSecurityGroupRequest, opts ...grpc.CallOption) (*RemoveSecurityGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveSecurityGroupResponse)
+	err := c.cc.Invoke(ctx, Cluster_RemoveSecurityGroup_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1740,6 +1790,12 @@ type ClusterServer interface {
 	AddForward(context.Context, *AddForwardRequest) (*ForwardResponse, error)
 	ListForwards(context.Context, *ListForwardsRequest) (*ListForwardsResponse, error)
 	RemoveForward(context.Context, *RemoveForwardRequest) (*RemoveForwardResponse, error)
+	CreateSecurityGroup(context.Context, *CreateSecurityGroupRequest) (*SecurityGroupResponse, error)
+	// ListSecurityGroups with `name` set returns one group with its members, or NOT_FOUND.
+	ListSecurityGroups(context.Context, *ListSecurityGroupsRequest) (*ListSecurityGroupsResponse, error)
+	// SetSecurityGroup answers when the nodes of its members have the new rules. A group with a privileged member needs an admin.
+	SetSecurityGroup(context.Context, *SetSecurityGroupRequest) (*SecurityGroupResponse, error)
+	RemoveSecurityGroup(context.Context, *RemoveSecurityGroupRequest) (*RemoveSecurityGroupResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error)
 	// RehearseEvacuation plans as Evacuate does, and starts a job that rehearses each move. It cordons nothing.
@@ -1987,6 +2043,18 @@ func (UnimplementedClusterServer) ListForwards(context.Context, *ListForwardsReq
 }
 func (UnimplementedClusterServer) RemoveForward(context.Context, *RemoveForwardRequest) (*RemoveForwardResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveForward not implemented")
+}
+func (UnimplementedClusterServer) CreateSecurityGroup(context.Context, *CreateSecurityGroupRequest) (*SecurityGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateSecurityGroup not implemented")
+}
+func (UnimplementedClusterServer) ListSecurityGroups(context.Context, *ListSecurityGroupsRequest) (*ListSecurityGroupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSecurityGroups not implemented")
+}
+func (UnimplementedClusterServer) SetSecurityGroup(context.Context, *SetSecurityGroupRequest) (*SecurityGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetSecurityGroup not implemented")
+}
+func (UnimplementedClusterServer) RemoveSecurityGroup(context.Context, *RemoveSecurityGroupRequest) (*RemoveSecurityGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveSecurityGroup not implemented")
 }
 func (UnimplementedClusterServer) Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Evacuate not implemented")
@@ -2527,6 +2595,78 @@ func _Cluster_RemoveForward_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).RemoveForward(ctx, req.(*RemoveForwardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CreateSecurityGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateSecurityGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CreateSecurityGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CreateSecurityGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CreateSecurityGroup(ctx, req.(*CreateSecurityGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListSecurityGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSecurityGroupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListSecurityGroups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListSecurityGroups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListSecurityGroups(ctx, req.(*ListSecurityGroupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetSecurityGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetSecurityGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetSecurityGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetSecurityGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetSecurityGroup(ctx, req.(*SetSecurityGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RemoveSecurityGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveSecurityGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RemoveSecurityGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RemoveSecurityGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RemoveSecurityGroup(ctx, req.(*RemoveSecurityGroupRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -4533,6 +4673,22 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveForward",
 			Handler:    _Cluster_RemoveForward_Handler,
+		},
+		{
+			MethodName: "CreateSecurityGroup",
+			Handler:    _Cluster_CreateSecurityGroup_Handler,
+		},
+		{
+			MethodName: "ListSecurityGroups",
+			Handler:    _Cluster_ListSecurityGroups_Handler,
+		},
+		{
+			MethodName: "SetSecurityGroup",
+			Handler:    _Cluster_SetSecurityGroup_Handler,
+		},
+		{
+			MethodName: "RemoveSecurityGroup",
+			Handler:    _Cluster_RemoveSecurityGroup_Handler,
 		},
 		{
 			MethodName: "Evacuate",

@@ -98,6 +98,7 @@ type Usage struct {
 	AnonBytes      uint64                 `protobuf:"varint,62,opt,name=anon_bytes,json=anonBytes,proto3" json:"anon_bytes,omitempty"` // the part of memory_bytes that only swap can free
 	Counters       *Counters              `protobuf:"bytes,63,opt,name=counters,proto3" json:"counters,omitempty"`
 	Network        *GuestNetwork          `protobuf:"bytes,64,opt,name=network,proto3" json:"network,omitempty"`
+	Dropped        *FirewallDrops         `protobuf:"bytes,65,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -209,6 +210,82 @@ func (x *Usage) GetNetwork() *GuestNetwork {
 	return nil
 }
 
+func (x *Usage) GetDropped() *FirewallDrops {
+	if x != nil {
+		return x.Dropped
+	}
+	return nil
+}
+
+// FirewallDrops is a cluster.FirewallDrops.
+type FirewallDrops struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	In            uint64                 `protobuf:"varint,1,opt,name=in,proto3" json:"in,omitempty"`
+	Out           uint64                 `protobuf:"varint,2,opt,name=out,proto3" json:"out,omitempty"`
+	LastIn        string                 `protobuf:"bytes,3,opt,name=last_in,json=lastIn,proto3" json:"last_in,omitempty"`
+	LastOut       string                 `protobuf:"bytes,4,opt,name=last_out,json=lastOut,proto3" json:"last_out,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FirewallDrops) Reset() {
+	*x = FirewallDrops{}
+	mi := &file_common_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FirewallDrops) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FirewallDrops) ProtoMessage() {}
+
+func (x *FirewallDrops) ProtoReflect() protoreflect.Message {
+	mi := &file_common_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FirewallDrops.ProtoReflect.Descriptor instead.
+func (*FirewallDrops) Descriptor() ([]byte, []int) {
+	return file_common_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FirewallDrops) GetIn() uint64 {
+	if x != nil {
+		return x.In
+	}
+	return 0
+}
+
+func (x *FirewallDrops) GetOut() uint64 {
+	if x != nil {
+		return x.Out
+	}
+	return 0
+}
+
+func (x *FirewallDrops) GetLastIn() string {
+	if x != nil {
+		return x.LastIn
+	}
+	return ""
+}
+
+func (x *FirewallDrops) GetLastOut() string {
+	if x != nil {
+		return x.LastOut
+	}
+	return ""
+}
+
 // GuestNetwork is a cluster.GuestNetwork.
 type GuestNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -220,7 +297,7 @@ type GuestNetwork struct {
 
 func (x *GuestNetwork) Reset() {
 	*x = GuestNetwork{}
-	mi := &file_common_proto_msgTypes[2]
+	mi := &file_common_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -232,7 +309,7 @@ func (x *GuestNetwork) String() string {
 func (*GuestNetwork) ProtoMessage() {}
 
 func (x *GuestNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[2]
+	mi := &file_common_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -245,7 +322,7 @@ func (x *GuestNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestNetwork.ProtoReflect.Descriptor instead.
 func (*GuestNetwork) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{2}
+	return file_common_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GuestNetwork) GetLeases() []*GuestAddress {
@@ -272,7 +349,7 @@ type GuestAddress struct {
 
 func (x *GuestAddress) Reset() {
 	*x = GuestAddress{}
-	mi := &file_common_proto_msgTypes[3]
+	mi := &file_common_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +361,7 @@ func (x *GuestAddress) String() string {
 func (*GuestAddress) ProtoMessage() {}
 
 func (x *GuestAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[3]
+	mi := &file_common_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +374,7 @@ func (x *GuestAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuestAddress.ProtoReflect.Descriptor instead.
 func (*GuestAddress) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{3}
+	return file_common_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *GuestAddress) GetInterface() string {
@@ -327,7 +404,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_common_proto_msgTypes[4]
+	mi := &file_common_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +416,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[4]
+	mi := &file_common_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +429,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{4}
+	return file_common_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Counters) GetResources() []*Counter {
@@ -396,7 +473,7 @@ type Counter struct {
 
 func (x *Counter) Reset() {
 	*x = Counter{}
-	mi := &file_common_proto_msgTypes[5]
+	mi := &file_common_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +485,7 @@ func (x *Counter) String() string {
 func (*Counter) ProtoMessage() {}
 
 func (x *Counter) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[5]
+	mi := &file_common_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +498,7 @@ func (x *Counter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counter.ProtoReflect.Descriptor instead.
 func (*Counter) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{5}
+	return file_common_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Counter) GetHeld() uint64 {
@@ -471,7 +548,7 @@ type StageTime struct {
 
 func (x *StageTime) Reset() {
 	*x = StageTime{}
-	mi := &file_common_proto_msgTypes[6]
+	mi := &file_common_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +560,7 @@ func (x *StageTime) String() string {
 func (*StageTime) ProtoMessage() {}
 
 func (x *StageTime) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[6]
+	mi := &file_common_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +573,7 @@ func (x *StageTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageTime.ProtoReflect.Descriptor instead.
 func (*StageTime) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{6}
+	return file_common_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StageTime) GetStage() string {
@@ -535,7 +612,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_common_proto_msgTypes[7]
+	mi := &file_common_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +624,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[7]
+	mi := &file_common_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +637,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{7}
+	return file_common_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Progress) GetWhat() string {
@@ -614,7 +691,7 @@ const file_common_proto_rawDesc = "" +
 	"\tcpu_milli\x18\x01 \x01(\x04R\bcpuMilli\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\x85\x03\n" +
+	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\xb5\x03\n" +
 	"\x05Usage\x12\x15\n" +
 	"\x06cpu_ns\x18\x01 \x01(\x04R\x05cpuNs\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
@@ -630,7 +707,13 @@ const file_common_proto_rawDesc = "" +
 	"\n" +
 	"anon_bytes\x18> \x01(\x04R\tanonBytes\x12+\n" +
 	"\bcounters\x18? \x01(\v2\x0f.vz.v1.CountersR\bcounters\x12-\n" +
-	"\anetwork\x18@ \x01(\v2\x13.vz.v1.GuestNetworkR\anetwork\"U\n" +
+	"\anetwork\x18@ \x01(\v2\x13.vz.v1.GuestNetworkR\anetwork\x12.\n" +
+	"\adropped\x18A \x01(\v2\x14.vz.v1.FirewallDropsR\adropped\"e\n" +
+	"\rFirewallDrops\x12\x0e\n" +
+	"\x02in\x18\x01 \x01(\x04R\x02in\x12\x10\n" +
+	"\x03out\x18\x02 \x01(\x04R\x03out\x12\x17\n" +
+	"\alast_in\x18\x03 \x01(\tR\x06lastIn\x12\x19\n" +
+	"\blast_out\x18\x04 \x01(\tR\alastOut\"U\n" +
 	"\fGuestNetwork\x12+\n" +
 	"\x06leases\x18\x01 \x03(\v2\x13.vz.v1.GuestAddressR\x06leases\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\"F\n" +
@@ -679,27 +762,29 @@ func file_common_proto_rawDescGZIP() []byte {
 	return file_common_proto_rawDescData
 }
 
-var file_common_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_common_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_common_proto_goTypes = []any{
-	(*Resources)(nil),    // 0: vz.v1.Resources
-	(*Usage)(nil),        // 1: vz.v1.Usage
-	(*GuestNetwork)(nil), // 2: vz.v1.GuestNetwork
-	(*GuestAddress)(nil), // 3: vz.v1.GuestAddress
-	(*Counters)(nil),     // 4: vz.v1.Counters
-	(*Counter)(nil),      // 5: vz.v1.Counter
-	(*StageTime)(nil),    // 6: vz.v1.StageTime
-	(*Progress)(nil),     // 7: vz.v1.Progress
+	(*Resources)(nil),     // 0: vz.v1.Resources
+	(*Usage)(nil),         // 1: vz.v1.Usage
+	(*FirewallDrops)(nil), // 2: vz.v1.FirewallDrops
+	(*GuestNetwork)(nil),  // 3: vz.v1.GuestNetwork
+	(*GuestAddress)(nil),  // 4: vz.v1.GuestAddress
+	(*Counters)(nil),      // 5: vz.v1.Counters
+	(*Counter)(nil),       // 6: vz.v1.Counter
+	(*StageTime)(nil),     // 7: vz.v1.StageTime
+	(*Progress)(nil),      // 8: vz.v1.Progress
 }
 var file_common_proto_depIdxs = []int32{
-	4, // 0: vz.v1.Usage.counters:type_name -> vz.v1.Counters
-	2, // 1: vz.v1.Usage.network:type_name -> vz.v1.GuestNetwork
-	3, // 2: vz.v1.GuestNetwork.leases:type_name -> vz.v1.GuestAddress
-	5, // 3: vz.v1.Counters.resources:type_name -> vz.v1.Counter
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	5, // 0: vz.v1.Usage.counters:type_name -> vz.v1.Counters
+	3, // 1: vz.v1.Usage.network:type_name -> vz.v1.GuestNetwork
+	2, // 2: vz.v1.Usage.dropped:type_name -> vz.v1.FirewallDrops
+	4, // 3: vz.v1.GuestNetwork.leases:type_name -> vz.v1.GuestAddress
+	6, // 4: vz.v1.Counters.resources:type_name -> vz.v1.Counter
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_common_proto_init() }
@@ -713,7 +798,7 @@ func file_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_common_proto_rawDesc), len(file_common_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

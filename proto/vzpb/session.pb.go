@@ -46,6 +46,7 @@ type Report struct {
 	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`                    // the highest leader term that the agent obeyed
 	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"`                 // cluster.HostNow: what changes all the time, and is news to nobody
 	GatewaysJson  []byte                 `protobuf:"bytes,35,opt,name=gateways_json,json=gatewaysJson,proto3" json:"gateways_json,omitempty"`     // []cluster.GatewayReport
+	FirewallJson  []byte                 `protobuf:"bytes,36,opt,name=firewall_json,json=firewallJson,proto3" json:"firewall_json,omitempty"`     // cluster.FirewallReport; absent: it has been given no policy
 	Parked        bool                   `protobuf:"varint,40,opt,name=parked,proto3" json:"parked,omitempty"`                                    // its containers run on without a lease, or it wishes so: none may be started elsewhere
 	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                                // its containers run on without a lease
 	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                                         // absent: other nodes run on the same machine, and its figures would say nothing of this one
@@ -193,6 +194,13 @@ func (x *Report) GetHostJson() []byte {
 func (x *Report) GetGatewaysJson() []byte {
 	if x != nil {
 		return x.GatewaysJson
+	}
+	return nil
+}
+
+func (x *Report) GetFirewallJson() []byte {
+	if x != nil {
+		return x.FirewallJson
 	}
 	return nil
 }
@@ -658,6 +666,7 @@ type Directive struct {
 	NetworksJson  []byte                 `protobuf:"bytes,35,opt,name=networks_json,json=networksJson,proto3" json:"networks_json,omitempty"` // []cluster.NodeNetwork: those that the node is to have
 	ReservedJson  []byte                 `protobuf:"bytes,36,opt,name=reserved_json,json=reservedJson,proto3" json:"reserved_json,omitempty"` // cluster.Reserved: what no guest may use
 	HostPaths     []string               `protobuf:"bytes,37,rep,name=host_paths,json=hostPaths,proto3" json:"host_paths,omitempty"`          // the directories and devices to report on, in cluster.NodeInfo
+	FirewallJson  []byte                 `protobuf:"bytes,38,opt,name=firewall_json,json=firewallJson,proto3" json:"firewall_json,omitempty"` // cluster.FirewallPolicy; absent: none of its containers has a security group
 	PrunesJson    [][]byte               `protobuf:"bytes,91,rep,name=prunes_json,json=prunesJson,proto3" json:"prunes_json,omitempty"`       // cluster.Prune: the open ones of this node
 	ReplicasJson  []byte                 `protobuf:"bytes,95,opt,name=replicas_json,json=replicasJson,proto3" json:"replicas_json,omitempty"` // cluster.ReplicaOrders
 	Identities    *Identities            `protobuf:"bytes,40,opt,name=identities,proto3" json:"identities,omitempty"`
@@ -803,6 +812,13 @@ func (x *Directive) GetReservedJson() []byte {
 func (x *Directive) GetHostPaths() []string {
 	if x != nil {
 		return x.HostPaths
+	}
+	return nil
+}
+
+func (x *Directive) GetFirewallJson() []byte {
+	if x != nil {
+		return x.FirewallJson
 	}
 	return nil
 }
@@ -1318,7 +1334,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xcf\x05\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xf4\x05\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1337,7 +1353,8 @@ const file_session_proto_rawDesc = "" +
 	"\ttemplates\x18\b \x03(\tR\ttemplates\x12\x19\n" +
 	"\bmax_term\x18\t \x01(\x04R\amaxTerm\x12\x1b\n" +
 	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12#\n" +
-	"\rgateways_json\x18# \x01(\fR\fgatewaysJson\x12\x16\n" +
+	"\rgateways_json\x18# \x01(\fR\fgatewaysJson\x12#\n" +
+	"\rfirewall_json\x18$ \x01(\fR\ffirewallJson\x12\x16\n" +
 	"\x06parked\x18( \x01(\bR\x06parked\x12\x1a\n" +
 	"\breleased\x18) \x01(\bR\breleased\x12$\n" +
 	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\x12!\n" +
@@ -1390,7 +1407,7 @@ const file_session_proto_rawDesc = "" +
 	"\n" +
 	"error_code\x18\r \x01(\tR\terrorCode\x12\x1f\n" +
 	"\vhealth_json\x18\x0e \x01(\fR\n" +
-	"healthJson\"\xe0\x06\n" +
+	"healthJson\"\x85\a\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1412,7 +1429,8 @@ const file_session_proto_rawDesc = "" +
 	"\rnetworks_json\x18# \x01(\fR\fnetworksJson\x12#\n" +
 	"\rreserved_json\x18$ \x01(\fR\freservedJson\x12\x1d\n" +
 	"\n" +
-	"host_paths\x18% \x03(\tR\thostPaths\x12\x1f\n" +
+	"host_paths\x18% \x03(\tR\thostPaths\x12#\n" +
+	"\rfirewall_json\x18& \x01(\fR\ffirewallJson\x12\x1f\n" +
 	"\vprunes_json\x18[ \x03(\fR\n" +
 	"prunesJson\x12#\n" +
 	"\rreplicas_json\x18_ \x01(\fR\freplicasJson\x121\n" +

@@ -26,6 +26,7 @@ import { OverviewView } from "./views/overview";
 import { RebalanceView } from "./views/rebalance";
 import { ReplicasView } from "./views/replicas";
 import { RollingView } from "./views/rolling";
+import { SecurityGroupsView, SecurityGroupView } from "./views/securitygroups";
 import { TemplatesView } from "./views/templates";
 import { UsersView } from "./views/users";
 import { VolumesView } from "./views/volumes";
@@ -43,6 +44,12 @@ const sections: Section[] = [
   },
   { group: "Compute", path: "nodes", title: "Nodes", view: (id, tab) => (id ? <NodeView name={id} tab={tab} /> : <NodesView />) },
   { group: "Compute", path: "networks", title: "Networks", view: (id) => (id ? <NetworkView name={id} /> : <NetworksView />) },
+  {
+    group: "Compute",
+    path: "security-groups",
+    title: "Security groups",
+    view: (id) => (id ? <SecurityGroupView name={id} /> : <SecurityGroupsView />),
+  },
   { group: "Data", path: "templates", title: "Templates", view: () => <TemplatesView /> },
   { group: "Data", path: "volumes", title: "Volumes", view: () => <VolumesView /> },
   { group: "Data", path: "backups", title: "Backups", view: () => <BackupsView /> },

@@ -88,6 +88,28 @@ await step("a port is forwarded, and the network is changed", async () => {
   await sees("10.77.0.201", card("Details"));
 });
 
+await step("a security group is created, given to a container, changed and removed", async () => {
+  await menu("Security groups");
+  await order("New group", heading, { Name: "edge", Description: markup, Rules: "in tcp 80,443\nin icmp" }, "Create");
+  await sees("in tcp 80,443", card("Details"));
+  await staysText(card("Details"));
+  await open("containers/front");
+  await order("Edit", card("Networking"), { "Security groups": "edge" }, "Save");
+  await sees("0 in, 0 out", card("Networking"));
+  await open("security-groups/edge");
+  await row(/front 10\.50\.0\.100/).waitFor();
+  await order("Change", heading, { Rules: "in tcp 80,443\nin udp 53 from edge" }, "Save");
+  assert.deepEqual((await json<Schema["SecurityGroupResponse"]>("security-group", "show", "edge")).rules, [
+    "in tcp 80,443",
+    "in udp 53 from edge",
+  ]);
+  await look("security-group");
+  await cli("set", "front", "--security-group", "none");
+  await menu("Security groups");
+  await order("Remove", row(/^edge/));
+  await sees("There is no security group");
+});
+
 await step("a user's role is changed, a token is revoked and the user is removed", async () => {
   await cli("user", "add", "auditor", "--role", "viewer", "--file", scratch("auditor.json"));
   await cli("api-token", "create", markup);

@@ -21,6 +21,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/move"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/secgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/standby"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/task"
@@ -52,6 +53,7 @@ type Runtime struct {
 	*networks   // those of [node.Networker], [node.GatewayHost], [node.Reserver] and [node.NetworkWatcher]
 	provider
 	probing
+	filtering
 
 	cfg         Config
 	log         *slog.Logger
@@ -74,6 +76,7 @@ type (
 	networks   = hostnet.Service
 	provider   = inventory.Provider
 	probing    = health.Provider
+	filtering  = secgroup.Provider
 )
 
 // The agent and its migrations find most of these by type assertion.
@@ -113,7 +116,7 @@ func New(cfg Config) (*Runtime, error) {
 	r.tasks = task.New(cfg, r.copies, r.boxes, r.meters, r.checkpoints, r.Info)
 	r.migrations = move.New(cfg, r.copies, r.boxes, links, r.consoles, r.meters, r.checkpoints, r.standby,
 		move.Lifecycle{Stop: r.Stop, Remove: r.remove, Demote: r.demote, Keep: r.Keep, KeepStaged: r.keepStaged, Forget: r.forget})
-	r.probing = health.Provide(r.boxes)
+	r.probing, r.filtering = health.Provide(r.boxes), secgroup.Provide(links.Filters)
 	r.provider, r.copies.MakeWay = inventory.Provide(records{r}), r.makeWay
 	return r, nil
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/secgroup"
 )
 
 // Config is the attachment of one of a container's interfaces to a bridge.
@@ -79,7 +80,7 @@ func (all Interfaces) Attach(ctx context.Context, pid int, setup func() error) e
 	if setup == nil {
 		setup = func() error { return cmp.Or(loopback(h), all.each(func(c Config) error { return configure(h, c) })) }
 	}
-	if err = all.each(func(c Config) error { return create(c, ns) }); err == nil {
+	if err = all.each(func(c Config) error { return create(ctx, c, ns) }); err == nil {
 		err = setup()
 	}
 	if err == nil {
@@ -98,7 +99,7 @@ func (all Interfaces) Attach(ctx context.Context, pid int, setup func() error) e
 }
 
 // create makes the pair, with the host's end up, and in the bridge unless c says otherwise.
-func create(c Config, ns netns.NsHandle) error {
+func create(ctx context.Context, c Config, ns netns.NsHandle) error {
 	if err := Detach(c.Host); err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func create(c Config, ns netns.NsHandle) error {
 		return fmt.Errorf("make %s: %w", c.Host, err)
 	}
 	// Outside a bridge this end would answer ARP for the host's addresses, and the host might then route for a container that is fenced.
-	if err := cmp.Or(netlink.LinkSetARPOff(veth), protect(veth, c), limit(veth, c)); err != nil {
+	if err := cmp.Or(netlink.LinkSetARPOff(veth), protect(veth, c), secgroup.Protect(ctx, veth), limit(veth, c)); err != nil {
 		return err
 	}
 	if !c.Unplugged {

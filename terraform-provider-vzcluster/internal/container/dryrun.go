@@ -99,9 +99,12 @@ func networksOf(o object.Object) []string {
 	return names
 }
 
-// askable tells whether the masters can judge a container now: all its values are known, and the plan changes none of its networks.
+// askable tells whether the masters can judge a container now: all its values are known, and the plan changes none of its networks and groups.
 func askable(c *kind.Call, config, planned object.Object) bool {
-	return object.Known(config) && !slices.ContainsFunc(networksOf(planned), func(name string) bool { return c.Changes.Writes("network", name) })
+	changes := func(kind string, ids []string) bool {
+		return slices.ContainsFunc(ids, func(id string) bool { return c.Changes.Writes(kind, id) })
+	}
+	return object.Known(config) && !changes("network", networksOf(planned)) && !changes("security_group", object.Strings(planned["security_groups"]))
 }
 
 func planCreate(ctx context.Context, c *kind.Call, config, planned object.Object) error {

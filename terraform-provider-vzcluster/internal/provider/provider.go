@@ -29,7 +29,7 @@ const Address = "vzcluster.invalid/vzcluster/vzcluster"
 
 const defaultOperationTimeout = 30 * time.Minute
 
-var kinds = []kind.Kind{container.Kind, network.Kind, network.Forward, template.Kind, schedule.Kind}
+var kinds = []kind.Kind{container.Kind, network.Kind, network.Forward, network.SecurityGroup, template.Kind, schedule.Kind}
 
 var settings = map[string]schema.Attribute{
 	"config":  schema.StringAttribute{Optional: true, MarkdownDescription: "A context's file, as `user add` writes it. Default: `$VZ_CONFIG`."},

@@ -15,7 +15,11 @@ const create: Run = async (v, progress) => {
   const spec: Schema["SpecInput"] = {
     template: v("template"),
     resources: { cpu_milli: parseNumber(v("cpus"), 1000), memory_bytes: parseSize(v("memory")), disk_bytes: parseSize(v("disk")) },
-    net: { network: v("network"), addresses: await addressesIn(v("network"), v("addresses")) },
+    net: {
+      network: v("network"),
+      addresses: await addressesIn(v("network"), v("addresses")),
+      security_groups: parseList(v("groups")),
+    },
     tags: parseList(v("tags")),
     storage: v("storage"),
     layout: v.choice("layout"),
@@ -59,6 +63,7 @@ export const CreateDialog = ({ on }: { on?: string }) => (
     <Field label="Tags" name="tags" />
     <LoginFields />
     <More>
+      <Field label="Security groups" name="groups" hint="Empty: no firewall" />
       <StorageSelect />
       <Select label="Layout" name="layout" options={{ "": "As the cluster prefers", dir: "A directory", image: "A disk image" }} />
       <Check label="High availability: start it on another node if its own fails" name="ha" />

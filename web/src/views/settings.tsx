@@ -66,6 +66,12 @@ const network: Setting[] = [
     (c) => c.spec.net.nameserver,
     (nameserver) => ({ net: { nameserver } }),
   ),
+  list(
+    "Security groups",
+    "Empty: no firewall",
+    (c) => c.spec.net.security_groups,
+    (security_groups) => ({ net: { security_groups } }),
+  ),
 ];
 
 const rules: Setting[] = [
@@ -143,6 +149,7 @@ export const Settings = ({ c }: { c: Container }) => (
           ...factsOf(c, network),
           Bridge: c.spec.net.bridge,
           "MAC address": c.spec.net.mac,
+          "Dropped packets": droppedText(c.usage?.dropped),
           ...Object.fromEntries(
             c.spec.net.interfaces?.map((f) => [f.name, [f.network || "default", ...(f.addresses ?? [])].join(", ")]) ?? [],
           ),

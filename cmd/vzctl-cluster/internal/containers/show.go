@@ -84,6 +84,9 @@ func show(ctx context.Context, a *app.Invocation, name string) error {
 			{"processes", fmt.Sprint(u.Pids)}, {"ram used", cli.HumanSize(u.MemoryBytes)}, {"disk used", cli.HumanSize(u.DiskBytes)},
 			{"cpu time", seconds(u.CPUNanos)}, {"received", cli.HumanSize(u.NetRxBytes)}, {"sent", cli.HumanSize(u.NetTxBytes)},
 		}...)
+		if u.Dropped != nil {
+			rows.Add("dropped", u.Dropped.String())
+		}
 	}
 	rows.Add("load", app.LoadText(d.Load))
 	return a.Details(d, rows)

@@ -22,6 +22,11 @@ func (tx *Txn) AssignAddresses(ctid string, old, n cluster.Network, avoid ...net
 	for _, a := range append(addressesOf(n), avoid...) {
 		r.used[a] = true
 	}
+	for _, name := range n.SecurityGroups {
+		if _, ok := record.SecurityGroup(tx.Settings(), name); !ok && !slices.Contains(old.SecurityGroups, name) {
+			return n, rpcerr.UnknownSecurityGroup(name)
+		}
+	}
 	all := n.Clone().All()
 	for i := range all {
 		f := &all[i]

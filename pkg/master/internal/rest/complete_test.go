@@ -71,6 +71,11 @@ network list: GET /networks
 network remove: DELETE /networks/{network}
 network set: PATCH /networks/{network}
 network show: GET /networks/{network}
+security-group create: POST /security-groups
+security-group list: GET /security-groups
+security-group remove: DELETE /security-groups/{group}
+security-group set: PATCH /security-groups/{group}
+security-group show: GET /security-groups/{group}
 node cordon: POST N/cordon
 node label: PATCH N/labels
 node list: GET /nodes

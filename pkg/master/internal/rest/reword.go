@@ -28,7 +28,7 @@ var actionRoutes = map[string]string{
 	"migrate": "POST /v1/containers/{}/migrate", "resume": "POST /v1/containers/{}/start", "set": "PATCH /v1/containers/{}",
 	"show": "GET /v1/containers/{}", "node recover": "GET /v1/nodes/{}/recovery", "restore": "POST /v1/nodes/{}/restore",
 	"stop": "POST /v1/containers/{}/stop", "start": "POST /v1/containers/{}/start", "failover": "POST /v1/containers/{}/failover",
-	"network show": "GET /v1/networks/{}", "network set": "PATCH /v1/networks/{}", "job list": "GET /v1/jobs",
+	"security-group show": "GET /v1/security-groups/{}", "network show": "GET /v1/networks/{}", "network set": "PATCH /v1/networks/{}", "job list": "GET /v1/jobs",
 	"migrations": "GET /v1/migrations/{}", "node show": "GET /v1/nodes/{}",
 }
 

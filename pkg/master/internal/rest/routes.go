@@ -118,6 +118,12 @@ func routes() []*route {
 		to("POST /v1/networks/{network}/forwards", "AddForward", "Forward a port to a container"),
 		to("DELETE /v1/networks/{network}/forwards/{port}", "RemoveForward", "Stop forwarding a port"),
 
+		to("GET /v1/security-groups", "ListSecurityGroups", "List security groups", without("name")),
+		to("POST /v1/security-groups", "CreateSecurityGroup", "Create a security group"),
+		to("GET /v1/security-groups/{group}", "ListSecurityGroups", "Get a security group", single),
+		to("PATCH /v1/security-groups/{group}", "SetSecurityGroup", "Change a security group"),
+		to("DELETE /v1/security-groups/{group}", "RemoveSecurityGroup", "Remove a security group"),
+
 		to("GET /v1/migrations", "ListMigrations", "List migrations"),
 		to("GET /v1/migrations/{id}", "WatchMigration", "Get a migration", single),
 		to("GET /v1/migrations/{id}/watch", "WatchMigration", "Follow a migration"),
@@ -226,6 +232,7 @@ var embedded = map[string]reflect.Type{
 	"RebalanceStatusResponse.json":               reflect.TypeFor[cluster.RebalanceStatus](),
 	"RestoreStoredRequest.spec_json":             reflect.TypeFor[cluster.Spec](),
 	"RollingResponse.json":                       reflect.TypeFor[cluster.Rolling](),
+	"SecurityGroupResponse.json":                 reflect.TypeFor[cluster.SecurityGroupStatus](),
 	"SetContainerRequest.spec_json":              reflect.TypeFor[cluster.Spec](),
 	"SetPlacementRequest.settings_json":          reflect.TypeFor[cluster.PlacementSettings](),
 	"SetRebalanceRequest.settings_json":          reflect.TypeFor[cluster.Rebalance](),

@@ -73,3 +73,9 @@ func UnknownNetwork(name string) error {
 	return diag.Mark(cluster.CodeUnknownObject, cluster.Ref{Kind: "network", Name: name},
 		NotFound("network %q: unknown; 'network list' shows the networks, 'network create' adds one", name))
 }
+
+// UnknownSecurityGroup is NOT_FOUND for a security group.
+func UnknownSecurityGroup(name string) error {
+	return diag.Mark(cluster.CodeUnknownObject, cluster.SecurityGroupRef(name),
+		NotFound("security group %.80q: unknown; 'security-group list' shows the groups, 'security-group create' adds one", name))
+}

@@ -12,17 +12,18 @@ import (
 func (h *Hub) follow(ctx context.Context) error {
 	var reserved []byte
 	var paths []string
+	var groups store.Rev
 	for old := (&store.State{}); ; {
 		st, err := h.store.Wait(ctx, old.Rev())
 		if err != nil {
 			return err
 		}
-		was, asked := reserved, paths
-		paths = h.paths.of(st)
+		was, asked, sent := reserved, paths, groups
+		paths, groups = h.paths.of(st), h.policies.lastChange(st)
 		if reserved, err = h.reserved.of(st); err != nil {
 			return err
 		}
-		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) || !bytes.Equal(was, reserved) || !slices.Equal(asked, paths) {
+		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) || !bytes.Equal(was, reserved) || !slices.Equal(asked, paths) || sent != groups {
 			h.Registry.pokeAll()
 		} else {
 			h.Registry.poke(rerouted(old, st, concerned(old, st)))

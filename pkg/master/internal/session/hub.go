@@ -31,6 +31,7 @@ type Hub struct {
 	check leaderCheck
 
 	reserved reservedCache
+	policies policies
 	paths    pathCache
 }
 

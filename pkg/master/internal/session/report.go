@@ -73,6 +73,7 @@ type Report struct {
 	Tasks      map[string]TaskReport            // by CTID
 	Prunes     map[string]PruneReport           // by repository
 	Gateways   map[uint64]cluster.GatewayReport // by network ID
+	Firewall   cluster.FirewallReport
 	Replicas   Replicas
 	Inventory  Inventory
 	Templates  map[string]bool // digests
@@ -149,6 +150,9 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		return nil, err
 	}
 	if out.Gateways, err = decodeGateways(r.GatewaysJson); err != nil {
+		return nil, err
+	}
+	if out.Firewall, err = decodeFirewall(r.FirewallJson); err != nil {
 		return nil, err
 	}
 	if out.Replicas, err = decodeReplicas(r.ReplicasJson); err != nil {
@@ -282,7 +286,7 @@ func usage(u *vzpb.Usage) cluster.Usage {
 	return cluster.Usage{CPUNanos: u.GetCpuNs(), MemoryBytes: u.GetMemoryBytes(), DiskBytes: u.GetDiskBytes(), Pids: u.GetPids(),
 		NetRxBytes: u.GetNetRxBytes(), NetTxBytes: u.GetNetTxBytes(),
 		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes(), AnonBytes: u.GetAnonBytes(), Counters: counters(u.GetCounters()),
-		Network: guestNetwork(u.GetNetwork())}
+		Network: guestNetwork(u.GetNetwork()), Dropped: drops(u.GetDropped())}
 }
 
 // samples are the running containers' figures for the meter.

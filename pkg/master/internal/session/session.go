@@ -172,6 +172,11 @@ func (h *Hub) directive(ctx context.Context, node string, encoded encodings) (d 
 		d.ReservedJson, err = h.reserved.of(st)
 	}
 	if err == nil {
+		var policy nodePolicy
+		policy, err = h.policies.of(st, node)
+		d.FirewallJson = policy.raw
+	}
+	if err == nil {
 		d.ReplicasJson, err = encodeOrders(replicaOrders(gates{st, node, h.Registry.Report, time.Now()}))
 	}
 	if err == nil {

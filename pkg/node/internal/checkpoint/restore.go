@@ -223,9 +223,9 @@ func (t *Restorer) restoreNetwork(ctx context.Context, pid int) error {
 		n[i].Unplugged, n[i].Neighbours = true, t.neighbours
 	}
 	if !t.carry.Has(&netstate.Routing{}) { // the source's agent is of an older release: the record is all there is
-		return n.Attach(ctx, pid, nil)
+		return t.net.Attach(ctx, t.c, n, pid, nil)
 	}
-	return n.Attach(ctx, pid, func() error { return t.carry.Restore(pid, carry.Network) })
+	return t.net.Attach(ctx, t.c, n, pid, func() error { return t.carry.Restore(pid, carry.Network) })
 }
 
 // checkHeld looks at what CRIU says it has made, before this side votes for it.

@@ -75,6 +75,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&tcp.Unowned{},
 		&firewall.Unit{},
 		&firewall.Lists{},
+		&flowsUnit{filters: e.net.Filters},
 		&tcp.Lock{},
 		&ipc.MessageQueues{},
 		&ipc.SemUndo{},
@@ -111,7 +112,7 @@ func judgesProcesses(u carry.Unit) bool {
 func isLate(u carry.Unit) bool {
 	switch u.(type) {
 	case *audit.Unit, *mounts.Unit, *tasks.Settings, *sockets.Options, *descriptors.Owners, *descriptors.MemfdTimes, *descriptors.Epoll, *sockets.Queues,
-		*sockets.Errors, *tcp.Failed, *tcp.Unowned, *firewall.Unit, *firewall.Lists, *tcp.Lock, *ipc.SystemV, *lastpid.Unit, *files.Listings,
+		*sockets.Errors, *tcp.Failed, *tcp.Unowned, *firewall.Unit, *firewall.Lists, *flowsUnit, *tcp.Lock, *ipc.SystemV, *lastpid.Unit, *files.Listings,
 		*files.Locks, *files.ServiceDirs, *files.Unlinked, *files.UnnamedAttributes, *files.Tmpfs, *files.Times, *files.LinkWatches, *files.Inotify:
 		return true
 	}
@@ -158,7 +159,11 @@ func (u sharedWaiter) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
 
 // dumpUnits are the units for a dump. saved: it is restored only when the container has ended.
 func (e *Engine) dumpUnits(b *sandbox.Box, saved bool) []carry.Unit {
-	all := slices.DeleteFunc(e.units(b), func(u carry.Unit) bool { _, is := u.(sharedUnit); return is })
+	all := slices.DeleteFunc(e.units(b), func(u carry.Unit) bool {
+		_, shared := u.(sharedUnit)
+		_, flows := u.(*flowsUnit) // saved ones would outlive the rules that have let them begin
+		return shared || flows && (saved || len(b.Spec.Net.SecurityGroups) == 0)
+	})
 	if saved {
 		return all
 	}

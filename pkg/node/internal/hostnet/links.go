@@ -17,6 +17,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/secgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -25,11 +26,12 @@ import (
 type Links struct {
 	cfg      hostconfig.Config
 	networks network.Host
+	Filters  *secgroup.Filters
 }
 
 // NewLinks changes nothing on the host.
 func NewLinks(cfg hostconfig.Config) *Links {
-	h := &Links{cfg: cfg}
+	h := &Links{cfg: cfg, Filters: secgroup.New(filepath.Join(cfg.RunDir, "groups"), hostEnds)}
 	h.networks.Bridge, h.networks.Gateway, h.networks.Firewall = cfg.Bridge, cfg.Gateway, cfg.Firewall
 	return h
 }
@@ -87,7 +89,7 @@ func (h *Links) Detach(ctid string) error {
 	if err := h.ByCTID(ctid).Detach(); err != nil {
 		return err
 	}
-	return sys.RemoveIfThere(h.File(ctid))
+	return errors.Join(h.Filters.Remove(ctid), sys.RemoveIfThere(h.File(ctid)))
 }
 
 // sameInterfaces compares all but the DNS parameters.
@@ -141,6 +143,9 @@ func (h *Links) Update(ctx context.Context, old, c cluster.Container, pid int) e
 		return nil
 	}
 	want, err := h.networks.Interfaces(c.CTID, c.Spec.Net)
+	if err == nil {
+		ctx, err = h.Filter(ctx, c)
+	}
 	if err != nil {
 		return err
 	}

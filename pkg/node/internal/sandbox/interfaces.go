@@ -11,8 +11,11 @@ import (
 // interfaces are the container's network devices. They get into its namespace as late as possible: see [Host.FinishStart].
 type interfaces struct{ base }
 
-func (r interfaces) setUp(_ context.Context, b *Box) error {
+func (r interfaces) setUp(ctx context.Context, b *Box) error {
 	if err := r.net.Plan(b.Container); err != nil || b.Mode != Arrive {
+		return err
+	}
+	if _, err := r.net.Filter(ctx, b.Container); err != nil {
 		return err
 	}
 	n, _ := r.net.Of(b.Container)

@@ -109,7 +109,7 @@ func (h *Host) FinishStart(ctx context.Context, c cluster.Container, lc *libcont
 		return err
 	}
 	n, _ := h.net.Of(c)
-	if err := n.Attach(ctx, s.InitProcessPid, nil); err != nil {
+	if err := h.net.Attach(ctx, c, n, s.InitProcessPid, nil); err != nil {
 		return err
 	}
 	if err := h.copies.Claim(ctx, c); err != nil { // again, right before its first instruction: what came before may have taken long

@@ -121,6 +121,7 @@ func (ms *Meters) Sample(m *Meter) (cluster.Usage, error) {
 	reading.Run = run
 	u.Counters = account.Update(ms.limits(m, u.CPUNanos), reading, time.Now())
 	u.DiskBytes, u.Network = u.Counters.DiskSpace.Held, ms.guestNetwork(m, u.CPUNanos)
+	u.Dropped = ms.net.Filters.Dropped(m.ctid)
 	if slices.ContainsFunc(m.volumes, isImage) { // the host's disk below would count it again
 		u.ReadBytes, u.WriteBytes = reading.IO.ReadBytes, reading.IO.WriteBytes
 	}

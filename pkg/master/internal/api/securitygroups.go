@@ -1,0 +1,215 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// CreateSecurityGroup implements the Cluster service.
+func (s *Server) CreateSecurityGroup(ctx context.Context, r *vzpb.CreateSecurityGroupRequest) (*vzpb.SecurityGroupResponse, error) {
+	st, _, _, err := s.reserve(ctx, "CreateSecurityGroup", r, func(_ *Term, tx *placement.Txn, now time.Time) (string, error) {
+		if err := mayChangeGroup(ctx, tx.State(), r.Name); err != nil { // restored masters can have members without the group
+			return "", err
+		}
+		return r.Name, networks.CreateGroup(tx.Tx, cluster.SecurityGroup{Name: r.Name, Description: r.Description}, r.Rules, now)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.groupInForce(ctx, st, r.Name)
+}
+
+// SetSecurityGroup implements the Cluster service.
+func (s *Server) SetSecurityGroup(ctx context.Context, r *vzpb.SetSecurityGroupRequest) (*vzpb.SecurityGroupResponse, error) {
+	if r.Clear && len(r.Remove) > 0 {
+		return nil, rpcerr.Invalid("remove", r.Remove[0], "all rules are replaced anyway", "leave it out")
+	}
+	st, _, _, err := s.reserve(ctx, "SetSecurityGroup", r, func(_ *Term, tx *placement.Txn, now time.Time) (string, error) {
+		g, ok := record.SecurityGroup(tx.Settings(), r.Name)
+		if !ok {
+			return "", rpcerr.UnknownSecurityGroup(r.Name)
+		}
+		if err := mayChangeGroup(ctx, tx.State(), r.Name); err != nil {
+			return "", err
+		}
+		if r.Clear {
+			g.Rules = nil
+		}
+		if r.Description != nil {
+			g.Description = *r.Description
+		}
+		return r.Name, networks.EditGroup(tx.Tx, g, r.Add, r.Remove, now)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.groupInForce(ctx, st, r.Name)
+}
+
+// mayChangeGroup leaves the firewall of a privileged container to admins, like its parameters.
+func mayChangeGroup(ctx context.Context, st *store.State, name string) error {
+	for c := range record.MembersOf(st, name) {
+		if c.Spec.Privileged && name != "" {
+			return auth.Require(ctx, cluster.RoleAdmin, "the privileged container "+record.Label(c)+" has security group "+name)
+		}
+	}
+	return nil
+}
+
+// RemoveSecurityGroup implements the Cluster service.
+func (s *Server) RemoveSecurityGroup(ctx context.Context, r *vzpb.RemoveSecurityGroupRequest) (*vzpb.RemoveSecurityGroupResponse, error) {
+	_, _, _, err := s.reserve(ctx, "RemoveSecurityGroup", r, func(_ *Term, tx *placement.Txn, _ time.Time) (string, error) {
+		return r.Name, networks.RemoveGroup(tx.Tx, r.Name)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &vzpb.RemoveSecurityGroupResponse{}, nil
+}
+
+// ListSecurityGroups implements the Cluster service.
+func (s *Server) ListSecurityGroups(ctx context.Context, r *vzpb.ListSecurityGroupsRequest) (*vzpb.ListSecurityGroupsResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []cluster.SecurityGroupStatus
+	if r.Name == "" {
+		all = networks.Groups(st)
+	} else if g, err := s.groupStatus(st, r.Name); err == nil {
+		all = append(all, g)
+	} else {
+		return nil, rpcerr.ToStatus(err)
+	}
+	list, err := eachWithJSON[vzpb.SecurityGroupResponse](all)
+	return &vzpb.ListSecurityGroupsResponse{SecurityGroups: list}, err
+}
+
+func (s *Server) groupStatus(st *store.State, name string) (g cluster.SecurityGroupStatus, err error) {
+	t, err := s.leader()
+	if err != nil {
+		return g, err
+	}
+	all := networks.Groups(st)
+	i := slices.IndexFunc(all, func(g cluster.SecurityGroupStatus) bool { return g.Name == name })
+	if i < 0 {
+		return g, rpcerr.UnknownSecurityGroup(name)
+	}
+	g, problem := all[i], firewallProblems(t, st)
+	for c := range record.MembersOf(st, name) {
+		m := cluster.GroupMember{CTID: c.CTID, Name: c.Name, Node: c.Node, Addresses: c.Spec.Net.FixedAddresses()}
+		m.Problem, _ = problem(c)
+		if u := t.Registry.Of(c.Node).UsageOf(c); u != nil {
+			m.Dropped = u.Dropped
+		}
+		g.Members = append(g.Members, m)
+	}
+	return g, nil
+}
+
+// firewallProblems returns a function that tells why a container may run with other rules than st has. failed: its node has said so.
+func firewallProblems(t *Term, st *store.State) func(cluster.Container) (why string, failed bool) {
+	answered, problems := map[string]bool{}, map[string]map[string]string{}
+	return func(c cluster.Container) (string, bool) {
+		if _, asked := answered[c.Node]; !asked {
+			answered[c.Node], problems[c.Node] = t.Firewall(st, c.Node)
+		}
+		if why := problems[c.Node][c.CTID]; why != "" {
+			return "it keeps its former rules: " + why, true
+		}
+		if mayRun := c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning; mayRun && !answered[c.Node] {
+			return "node " + c.Node + " has not confirmed the rules", false
+		}
+		return "", false
+	}
+}
+
+// awaitFirewalls waits for the nodes of some groups' members, and says which have not confirmed the records, or could not apply them.
+func (s *Server) awaitFirewalls(ctx context.Context, groups ...string) (warning, failure string) {
+	warning = "the leader has changed, so the nodes have not confirmed the change"
+	s.awaitNodes(ctx, func(t *Term, st *store.State) (done bool) {
+		silent, problem := map[string]bool{}, firewallProblems(t, st)
+		warning, failure, done = "", "", true
+		for c := range st.Containers().Where(func(c *cluster.Container) bool {
+			return slices.ContainsFunc(c.Spec.Net.SecurityGroups, func(name string) bool { return slices.Contains(groups, name) })
+		}) {
+			if why, failed := problem(c); failed {
+				failure = "container " + record.Label(c) + ": " + why
+			} else if why != "" {
+				n, _ := st.Nodes().Get(c.Node)
+				silent[c.Node], done = true, done && n.State != cluster.NodeOnline
+			}
+		}
+		if len(silent) > 0 {
+			warning = "these nodes have not confirmed the change, and keep their former rules until they do: " + record.Some(slices.Sorted(maps.Keys(silent)), ", ")
+		}
+		return done
+	})
+	return warning, failure
+}
+
+func (s *Server) groupInForce(ctx context.Context, st *store.State, name string) (*vzpb.SecurityGroupResponse, error) {
+	warning, failure := s.awaitFirewalls(ctx, name)
+	if failure != "" {
+		return nil, rpcerr.Refuse("security group %s: the change is stored, but not in force: %s; its node keeps trying", name, failure)
+	}
+	g, err := s.groupStatus(st, name)
+	if err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	return withJSON(&vzpb.SecurityGroupResponse{Warning: warning}, g)
+}
+
+// awaitPeers waits for the containers whose rules name a group that one has joined or left, or in which it has other addresses now.
+func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *store.State) (warnings []string) {
+	c, _ := st.Containers().Get(before.CTID)
+	was, is := before.Spec.Net, c.Spec.Net
+	changed := slices.Concat(was.SecurityGroups, is.SecurityGroups)
+	if len(changed) == 0 || slices.Equal(was.SecurityGroups, is.SecurityGroups) && slices.Equal(was.AllAddresses(), is.AllAddresses()) {
+		return nil
+	}
+	var naming []string
+	for _, g := range record.SecurityGroups(st) {
+		if slices.ContainsFunc(g.Peers(), func(peer string) bool { return slices.Contains(changed, peer) }) {
+			naming = append(naming, g.Name)
+		}
+	}
+	warning, failure := s.awaitFirewalls(ctx, naming...)
+	return slices.DeleteFunc([]string{warning, failure}, func(text string) bool { return text == "" })
+}
+
+// firewallFindings are verify's.
+func (s *Server) firewallFindings(st *store.State) (all []cluster.Finding) {
+	t := s.term.Load()
+	if t == nil {
+		return nil
+	}
+	problem := firewallProblems(t, st)
+	for c := range record.MembersOf(st, "") {
+		f := cluster.Finding{Code: "firewall-outdated", Severity: cluster.Problem, Object: "container " + record.Label(c)}
+		if why, failed := problem(c); failed {
+			f.Text, f.Do = why, "see the log of the agent on "+c.Node+", which keeps trying"
+			all = append(all, f)
+		}
+		for _, name := range c.Spec.Net.SecurityGroups {
+			if _, ok := record.SecurityGroup(st.Settings(), name); !ok {
+				f.Text = fmt.Sprintf("the records lack its security group %s, so it keeps its rules while it runs, and cannot start or move", name)
+				f.Do = fmt.Sprintf("'vzctl-cluster security-group create %s' with its rules", name)
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,40 @@
+package record
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// Settings is the table of a snapshot or a transaction.
+type Settings interface {
+	Get(name string) (cluster.Setting, bool)
+}
+
+// GroupSetting names the setting that holds a security group.
+func GroupSetting(name string) string { return "security-group/" + name }
+
+// SecurityGroup finds one.
+func SecurityGroup(in Settings, name string) (cluster.SecurityGroup, bool) {
+	if s, _ := in.Get(GroupSetting(name)); s.SecurityGroup != nil {
+		return *s.SecurityGroup, true
+	}
+	return cluster.SecurityGroup{}, false
+}
+
+// SecurityGroups lists them by name.
+func SecurityGroups(st *store.State) (all []cluster.SecurityGroup) {
+	for s := range st.Settings().Where(func(s *cluster.Setting) bool { return s.SecurityGroup != nil }) {
+		all = append(all, *s.SecurityGroup)
+	}
+	return all
+}
+
+// MembersOf yields the containers that have a security group, or with an empty name any.
+func MembersOf(st *store.State, group string) iter.Seq[cluster.Container] {
+	return st.Containers().Where(func(c *cluster.Container) bool {
+		return group == "" && len(c.Spec.Net.SecurityGroups) > 0 || slices.Contains(c.Spec.Net.SecurityGroups, group)
+	})
+}
