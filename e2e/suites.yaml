@@ -324,6 +324,13 @@ suites:
     args: [-census]
     needs: [failpoints]
     guards: [e2e/census, pkg/node/internal/carry, third_party/criu/patches]
+  - name: security-groups
+    minutes: 2.5
+    load: waits
+    packages: [./e2e/network]
+    tests: [TestSecurityGroupsAgainstAModel, TestSecurityGroupsUnderFaults]
+    needs: [failpoints]
+    guards: [pkg/node/internal/secgroup, pkg/node/network, pkg/node/internal/hostnet]
   - name: maintenance
     minutes: 5
     load: computes

@@ -25,7 +25,7 @@ func addGroup(root *cobra.Command, name string, commands ...*cobra.Command) {
 var flagGroups = []struct{ name, flags string }{
 	{"Action", "plan apply rehearse prepare unprepare monitor pause resume cancel"},
 	{"Resource", "cpus cpuunits cpulimit cpumask ram ram-guarantee swap numproc diskspace diskinodes iolimit iopslimit ioprio"},
-	{"Network", "network bridge bridge-map ipadd ipdel no-address gateway nameserver searchdomain netif new-mac rate security-group firewall"},
+	{"Network", "network bridge bridge-map ipadd ipdel no-address gateway nameserver searchdomain netif new-mac rate security-group firewall cluster-firewall"},
 	{"Guest", "hostname userpasswd ssh-key user-data init nesting privileged sandbox onboot bootorder"},
 	{"Storage", "layout storage volume bind bind-accept device"},
 	{"Placement", "on pool constraint prefer affinity anti-affinity spread rebalance relax no-make-room"},

@@ -14,6 +14,25 @@ const (
 )
 
 // The way of docs/switching.md.
+func TestImportFirewall(t *testing.T) {
+	const (
+		conf = `printf '%s\n' 'hostname: walled' 'memory: 64' 'rootfs: local:1,size=1G' 'unprivileged: 1' 'net0: name=eth0,bridge=vmbr0,firewall=1,ip=10.77.1.47/16' >meta/etc/vzdump/pct.conf`
+		own  = `printf '%s\n' '[OPTIONS]' 'enable: 1' '[RULES]' 'IN SSH(ACCEPT) -source office' 'IN ACCEPT -p udp -sport 53' 'IN HTTP(ACCEPT)' >meta/etc/vzdump/pct.fw`
+		pack = `tar c -C meta ./etc/vzdump/pct.conf `
+	)
+	play(t, []step{
+		{makeRoot + ` && mkdir -p meta/etc/vzdump && ` + conf + ` && ` + own + ` && ` + pack + `./etc/vzdump/pct.fw -C ../root . >with.tar`, 0, `^$`},
+		{`vzctl-cluster import with.tar --dry-run && vzctl-cluster security-group list`, 0, `alias office.*--cluster-firewall.*-sport.*pve-walled, which allows: in tcp 80; answers.*nothing was changed\nGROUP[A-Z ]*$`},
+		// What is not the second entry is the guest's.
+		{`cp -a meta/etc/vzdump root/etc && ` + pack + `-C ../root . >without.tar && vzctl-cluster import without.tar --dry-run`, 0, `^no equivalent: net0 firewall="1": its rules were not given`},
+		{`vzctl-cluster import with.tar --firewall meta/etc/vzdump/pct.conf`, 2, `line 1.*in no section`},
+		{`vzctl-cluster import with.tar --init /bin/false; vzctl-cluster security-group show pve-walled`, 3, `nothing was imported.*unknown`},
+		{`printf '[OPTIONS]\r\nenable: 1\r\n[ALIASES]\r\noffice 10.77.9.0/24\r\n' >cluster.fw && vzctl-cluster import with.tar --cluster-firewall cluster.fw`, 0, `was imported and is running`},
+		{`vzctl-cluster security-group show pve-walled`, 0, `in tcp 22 from 10.77.9.0/24\n.*in tcp 80\n.*\(walled\) 10.77.1.47`},
+		{`vzctl-cluster destroy walled --yes --force && vzctl-cluster security-group remove pve-walled`, 0, `is gone$`},
+	})
+}
+
 func TestImportVzdump(t *testing.T) {
 	play(t, []step{
 		{makeRoot + ` && cp $DATA/101.conf pct.conf && ` + vzdump + `vzdump vzdump-lxc-501-2026_01_01-00_00_00.tar.zst`, 0, `^$`},

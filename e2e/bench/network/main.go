@@ -1,5 +1,5 @@
 // Command network compares the network drivers in one lab: the gap that a client sees in a migration, throughput beside a bare veth
-// pair, and how exactly a rate limit holds. It fails only if a step does, never for being slow.
+// pair and behind security groups, and how exactly a rate limit holds. It fails only if a step does, never for being slow.
 package main
 
 import (
@@ -22,6 +22,7 @@ import (
 const (
 	gapGoal        = 1.25 // at most, of bridged
 	throughputGoal = 0.95 // at least, of a bare veth pair
+	groupsGoal     = 0.9  // at least, of the same container without security groups
 	rateGoal       = 0.10 // at most, off the limit
 )
 
@@ -58,7 +59,7 @@ func run(ctx context.Context, rounds int) (err error) {
 			return err
 		}
 	}
-	for _, part := range []func(context.Context) error{b.throughput, b.rates, b.gaps} {
+	for _, part := range []func(context.Context) error{b.throughput, b.groups, b.rates, b.gaps} {
 		if err := part(ctx); err != nil {
 			return err
 		}

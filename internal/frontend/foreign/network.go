@@ -27,9 +27,10 @@ type NIC struct {
 	OwnAddresses []string
 	Managed      []Setting // those of Own that the node hides once the interface has a fixed address
 
-	running *NIC
-	leases  bool // by the guest's files
-	claimed []netip.Addr
+	filtered bool // by Proxmox's firewall
+	running  *NIC
+	leases   bool // by the guest's files
+	claimed  []netip.Addr
 }
 
 // Claims tells whether the interface has an address only by the guest's word, and not by its configuration.

@@ -296,6 +296,7 @@ func (c *Container) pctInterface(s Setting) error {
 		case key == "rate": // in MiB per second
 			n.Rate, err = scaled(8 << 20)(o.Value)
 		default:
+			n.filtered = n.filtered || key == "firewall" && isTrue(o.Value)
 			return c.byTable("pct net", key, o)
 		}
 		return err

@@ -91,7 +91,9 @@ func describeFiles(m *Options, root *rootfs.Root, source string, conf []byte) (_
 	if !dump && len(c.PctBinds) > 0 { // vzdump packs no bind mount
 		files = withoutBinds(files, c)
 	}
-	return &Source{Container: c, Files: files}, nil
+	from := &Source{Container: c, Files: files}
+	from.Firewall.Guest, err = root.Firewall(foreign.MaxConfig)
+	return from, err
 }
 
 // mapOwners has a root translate its owners by the container's map if they are its host's. Else they are as the container sees them, or

@@ -25,6 +25,7 @@ type Source struct {
 	CTID     string        // as its host calls it, if that is a number
 	Usage    foreign.Usage // only of an Original; other files are surveyed
 	Files    Files
+	Firewall foreign.FirewallFiles
 	Original Original // nil: it does not run
 }
 
@@ -53,6 +54,9 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 	if err != nil {
 		return r, adviseOnBinds(err, p.spec)
 	}
+	if err := m.joinGroup(ctx, &p, r.Node); err != nil {
+		return r, err
+	}
 	if err := m.vet(ctx, from, &p, r.ContainerStatus); err != nil {
 		return r, err
 	}
@@ -60,10 +64,13 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 		r.Op, r.Summary = p.header.OpKey, fmt.Sprintf("container %s would be imported to %s; nothing was changed", cli.Title(&r.Container), r.Node)
 		return r, nil
 	}
-	if r.ContainerStatus, err = m.bring(ctx, from, p); err != nil {
-		return r, err
+	err = m.withGroup(ctx, p, func() (err error) {
+		r.ContainerStatus, err = m.bring(ctx, from, p)
+		return err
+	})
+	if err == nil {
+		err = m.finish(ctx, from, p, &r)
 	}
-	err = m.finish(ctx, from, p, &r)
 	return r, err
 }
 

@@ -24,11 +24,12 @@ type Options struct {
 	Stopped    bool   // an import leaves it stopped
 	DryRun     bool
 	NewMAC     bool
-	Privileged *bool             // nil: as the original
-	AllowEmpty []string          // mount points of volumes whose files the source may lack
-	Networks   map[string]string // by the original's BRIDGE[.VLAN]
-	ConfFile   string            // the name of a configuration that did not come with the root
-	Grants     []string          // the access to its node that the source may ask for
+	Privileged *bool                 // nil: as the original
+	AllowEmpty []string              // mount points of volumes whose files the source may lack
+	Networks   map[string]string     // by the original's BRIDGE[.VLAN]
+	ConfFile   string                // the name of a configuration that did not come with the root
+	Firewall   foreign.FirewallFiles // in the place of the source's
+	Grants     []string              // the access to its node that the source may ask for
 
 	restores bool // the source is a backup
 }

@@ -41,6 +41,9 @@ func (m *Importer) ImportAny(ctx context.Context, root *rootfs.Root, source stri
 	if len(m.Networks)+len(m.AllowEmpty) > 0 {
 		return r, cli.Errorf(cli.Usage, "--bridge-map and --allow-empty do not apply to a container of OpenVZ; leave them out")
 	}
+	if m.Firewall.Guest != nil || m.Firewall.Cluster != nil {
+		return r, errNotProxmox
+	}
 	var parsed openvz.Config
 	if conf != nil {
 		parsed, _ = openvz.ParseConfig(bytes.NewReader(conf)) // isOpenVZ has read it

@@ -21,6 +21,9 @@ type plan struct {
 	spec    cluster.Spec
 	files   *survey
 	protect bool // it is set last, so that a failed import can be removed
+
+	group    *cluster.SecurityGroup // in the place of its firewall; may be nil
+	newGroup bool
 }
 
 func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
@@ -62,7 +65,8 @@ func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
 	}
 	p.header.FileBytes = localBytes(from.Usage, p.spec)
 	p.protect, p.spec.Protect = p.spec.Protect, false
-	return p, nil
+	err = m.planGroup(ctx, from, &p)
+	return p, err
 }
 
 // specOf returns the original's parameters as the caller and the cluster change them.

@@ -25,6 +25,7 @@ type state struct {
 	Layout   Layout
 	Prefix   string // of the root's entries: empty, or a directory and a slash
 	Config   string // the name of the layout's
+	Firewall bool
 	Owner    uint32
 	Init     bool
 	Bytes    int64

@@ -31,7 +31,9 @@ const (
 
 	// VzdumpConfig is the first entry of a [Vzdump].
 	VzdumpConfig = "etc/vzdump/pct.conf"
-	rootDir      = "rootfs"
+	// vzdumpFirewall is the second one, if the host has written it. Later it is the guest's.
+	vzdumpFirewall = "etc/vzdump/pct.fw"
+	rootDir        = "rootfs"
 )
 
 var (

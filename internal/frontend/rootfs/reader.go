@@ -101,7 +101,7 @@ func (r *reader) conclude(isDir bool) error {
 	r.Prefix, r.Config, r.Owner, r.Init, r.Bytes = s.root.dir, s.config(), s.root.rootUser(), s.root.init, s.bytes
 	switch {
 	case s.vzdump:
-		r.Layout = Vzdump
+		r.Layout, r.Firewall = Vzdump, s.firewall
 	case r.Config != "":
 		r.Layout = Beside
 	case !r.IsRoot && !isDir:

@@ -74,6 +74,15 @@ func (r *Root) Config(limit int64) ([]byte, error) {
 	return readJob.Run(r.ctx, pass{State: r.state, Name: r.state.Config, Limit: limit}, child.Streams{})
 }
 
+// Firewall returns the container's rules in a [Vzdump]; nil if it has no file for them.
+func (r *Root) Firewall(limit int64) ([]byte, error) {
+	if !r.state.Firewall {
+		return nil, nil
+	}
+	text, err := r.ReadFile(vzdumpFirewall, limit)
+	return append([]byte{}, text...), err
+}
+
 // ReadFile returns a small file of the root. Links are not followed.
 func (r *Root) ReadFile(name string, limit int64) ([]byte, error) {
 	return readJob.Run(r.ctx, pass{State: r.state, Name: r.state.Prefix + name, Limit: limit}, child.Streams{})

@@ -22,6 +22,7 @@ type survey struct {
 	bytes     int64
 	root      place
 	vzdump    bool
+	firewall  bool             // it has vzdumpFirewall
 	configs   map[string]bool  // the files that are named as one beside a root is
 	program   bool             // the top has an ELF executable
 	irregular bool             // nodes would refuse an entry
@@ -57,6 +58,7 @@ func (r *reader) scan(isDir bool) (*survey, error) {
 		} else {
 			s.root.add(e)
 		}
+		s.firewall = s.firewall || entries == 2 && s.vzdump && e.IsRegular() && shallow(e.Path) == vzdumpFirewall
 		s.bytes += e.DataSize()
 		s.add(e)
 		return nil

@@ -108,6 +108,7 @@ export function ImportDialog() {
         no_start: !v("start"),
         new_mac: !!v("mac"),
         conf: v("conf"),
+        cluster_firewall: v("cluster_firewall"),
         allow_empty: parseList(v("empty")),
         bridge_map: bridgeMap(v("bridges")),
       };
@@ -132,6 +133,7 @@ export function ImportDialog() {
         />
         <Field label="Volumes that may be empty" name="empty" hint="Mount points that the archive lacks" />
         <Lines label="Configuration file" name="conf" hint="Its text, if the archive has only a root file system" />
+        <Lines label="Proxmox's cluster.fw" name="cluster_firewall" hint="Its text, if the container's rules name its groups or aliases" />
         <Check label="New MAC addresses" name="mac" />
       </More>
       <Check label="Start it" name="start" checked />

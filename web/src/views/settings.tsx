@@ -5,6 +5,7 @@ import { Card, Facts } from "../ui/layout";
 import { NetworkSelect } from "./choices";
 import { EditDialog, factsOf, flag, lines, list, type Setting } from "./editor";
 import { LoginsDialog } from "./logins";
+import { droppedText } from "./securitygroups";
 
 function rename(name: string) {
   if (!name) throw new Error("A name cannot be taken away. Give another one.");

@@ -27,6 +27,8 @@ type importFlags struct {
 	from     string
 	grace    time.Duration
 	accounts hostAccounts
+
+	firewall, clusterFirewall string // files
 }
 
 // importDoc is the result of an import.
@@ -65,6 +67,8 @@ If an import fails, nothing remains here and the original is started again.`,
 	f := cmd.Flags()
 	f.StringVar(&m.from, "from", "", "a running container, as `ssh://[USER@]HOST[:PORT]/CTID`; the login must be root")
 	f.StringVar(&m.ConfFile, "conf", "", "the configuration `FILE`, if the source has none or another is to be used")
+	f.StringVar(&m.firewall, "firewall", "", "the container's `FILE` in /etc/pve/firewall, if the source lacks it; its rules become a security group")
+	f.StringVar(&m.clusterFirewall, "cluster-firewall", "", "the `FILE` cluster.fw of that directory, with the groups, aliases and IP sets that those rules name")
 	f.StringVar(&m.As, "as", "", "its `CTID|NAME` here (default: the original's)")
 	f.StringToStringVar(&m.Networks, "bridge-map", nil, "put the interfaces of a bridge into a network: `BRIDGE[.VLAN]=NETWORK`; can be repeated")
 	f.StringArrayVar(&m.AllowEmpty, "allow-empty", nil, "create the volume at this `DIR` empty if the source lacks its files; can be repeated")
@@ -82,20 +86,29 @@ If an import fails, nothing remains here and the original is started again.`,
 
 // readConfig returns the file of --conf; nil if there is none.
 func (m *importFlags) readConfig() ([]byte, error) {
-	if m.ConfFile == "" {
+	text, err := readSettings(m.ConfFile)
+	if text == nil {
+		return nil, err
+	}
+	if _, err = foreign.Parse(text); err != nil { // before a large root is read
+		return nil, cli.Errorf(cli.Usage, "%s: %v", m.ConfFile, err)
+	}
+	return text, nil
+}
+
+// readSettings reads enough of a file for its parser to refuse it; nil without a name.
+func readSettings(name string) ([]byte, error) {
+	if name == "" {
 		return nil, nil
 	}
-	f, err := os.Open(m.ConfFile)
+	f, err := os.Open(name)
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "%v", err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, foreign.MaxConfig+1))
-	if err == nil {
-		_, err = foreign.Parse(text) // before a large root is read
-	}
 	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "%s: %v", m.ConfFile, err)
+		return nil, cli.Errorf(cli.Usage, "%s: %v", name, err)
 	}
 	return text, nil
 }
@@ -118,6 +131,12 @@ func openFiles(ctx context.Context, a *app.Invocation, m *importFlags, source st
 
 func importContainer(ctx context.Context, a *app.Invocation, m *importFlags, args []string) error {
 	conf, err := m.readConfig()
+	if err == nil {
+		m.Firewall.Guest, err = readSettings(m.firewall)
+	}
+	if err == nil {
+		m.Firewall.Cluster, err = readSettings(m.clusterFirewall)
+	}
 	if err != nil {
 		return err
 	}

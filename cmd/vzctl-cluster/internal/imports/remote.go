@@ -51,7 +51,7 @@ func openRemote(ctx context.Context, a *app.Invocation, m *importFlags, conf []b
 		return nil, nil, originError(address, fmt.Errorf("%w; nothing was changed", err))
 	}
 	live := &liveImport{Original: o}
-	from = &importer.Source{Container: o.Container, Usage: usage, Original: live}
+	from = &importer.Source{Container: o.Container, Usage: usage, Original: live, Firewall: o.Firewall}
 	if from.Format == foreign.Proxmox {
 		from.CTID = importer.CTIDOfFiles(address.Name)
 	}

@@ -95,6 +95,16 @@ describe() {
 	end
 }
 
+# firewall prints the container's file of Proxmox's firewall, and the cluster's. One that is missing is empty.
+firewall() {
+	local file
+	for file in "/etc/pve/firewall/$name.fw" /etc/pve/firewall/cluster.fw; do
+		[[ -e $file ]] || file=/dev/null
+		record cat "$file"
+	done
+	end
+}
+
 mounts() {
 	runs || fail "container $name has stopped"
 	prove

@@ -21,6 +21,8 @@ type Original struct {
 	Address
 	// Container is its configuration, completed by what it has while it runs.
 	Container *foreign.Container
+	// Firewall is empty unless the host is Proxmox.
+	Firewall foreign.FirewallFiles
 	// Warn is told of files that are left out.
 	Warn func(format string, args ...any)
 
@@ -87,7 +89,13 @@ func (o *Original) describe(conf []byte) error {
 		return fmt.Errorf("its interfaces: %w", err)
 	}
 	o.platform, o.Container = platform, c
-	return nil
+	if platform != "pct" {
+		return nil
+	}
+	if reply, err = o.session.call(2, "firewall"); err == nil {
+		o.Firewall = foreign.FirewallFiles{Guest: []byte(reply[0]), Cluster: []byte(reply[1])}
+	}
+	return err
 }
 
 // Halt stops the container. killed: its init had not done so in time.

@@ -35,18 +35,20 @@ type RestoreOptions struct {
 
 // ImportOptions say how a container differs from its original.
 type ImportOptions struct {
-	As         string            `json:"as"`
-	On         string            `json:"on"`
-	NoStart    bool              `json:"no_start"`
-	DryRun     bool              `json:"dry_run"`
-	NewMAC     bool              `json:"new_mac"`
-	AllowEmpty []string          `json:"allow_empty"`
-	BridgeMap  map[string]string `json:"bridge_map"`
-	Conf       string            `json:"conf"`
-	HostPasswd string            `json:"host_passwd"`
-	HostGroup  string            `json:"host_group"`
-	Grant      []string          `json:"grant"`
-	Spec       cluster.Spec      `json:"spec"`
+	As              string            `json:"as"`
+	On              string            `json:"on"`
+	NoStart         bool              `json:"no_start"`
+	DryRun          bool              `json:"dry_run"`
+	NewMAC          bool              `json:"new_mac"`
+	AllowEmpty      []string          `json:"allow_empty"`
+	BridgeMap       map[string]string `json:"bridge_map"`
+	Conf            string            `json:"conf"`
+	Firewall        string            `json:"firewall"`
+	ClusterFirewall string            `json:"cluster_firewall"`
+	HostPasswd      string            `json:"host_passwd"`
+	HostGroup       string            `json:"host_group"`
+	Grant           []string          `json:"grant"`
+	Spec            cluster.Spec      `json:"spec"`
 }
 
 // Imported is the result of an import, or of restoring a file.
@@ -89,10 +91,9 @@ var importArchive = composite(describeForm[ImportOptions], func(c *call) (any, e
 	if err := override(&options, o.Spec, given); err != nil {
 		return nil, err
 	}
-	var conf []byte
-	if o.Conf != "" {
-		conf = []byte(o.Conf)
-	}
+	text := func(s string) []byte { return append([]byte(nil), s...) } // nil if it is empty
+	conf := text(o.Conf)
+	options.Firewall = foreign.FirewallFiles{Guest: text(o.Firewall), Cluster: text(o.ClusterFirewall)}
 	name := cmp.Or(file.FileName(), "file") // that of a vzdump archive has the CTID
 	return c.withRoot(file, rootfs.Options{Limit: cluster.MaxBytes, Passwd: o.HostPasswd, Group: o.HostGroup}, func(root *rootfs.Root) (any, error) {
 		return c.runImporter(options, func(ctx context.Context, m *importer.Importer) (importer.Result, error) {
@@ -201,7 +202,7 @@ func override(o *importer.Options, spec cluster.Spec, given []string) error {
 // asOptions names the options where the importer's texts name the command line's flags.
 var asOptions = strings.NewReplacer("--as CTID or --as NAME", "`as`", "--as CTID", "`as`", "--as", "`as`", "--conf", "`conf`", "--new-mac", "`new_mac`",
 	"--host-passwd", "`host_passwd`", "--host-group", "`host_group`", "--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false",
-	"--ipadd auto", "the address `auto`", "--network lan", "`spec.net.network` lan")
+	"--firewall", "`firewall`", "--cluster-firewall", "`cluster_firewall`", "--security-group", "`spec.net.security_groups`", "--ipadd auto", "the address `auto`", "--network lan", "`spec.net.network` lan")
 
 // addressFlagsRE finds the flags that give one interface its addresses.
 var addressFlagsRE = regexp.MustCompile(`--netif eth[0-9](,\w+=[\w.:/-]*\w)+|--ipadd [0-9a-f.:]+[.:][0-9a-f/]+( --ipadd [\w.:/]*\w)*`)
