@@ -46,6 +46,11 @@ guest web1 n1; guest vpn1 n1`,
 for net in back lan dmz public; do vz network remove $net; done`,
 	},
 	{
+		file:    "docs/firewall.md",
+		setUp:   `guest shop n1; guest orders n2`,
+		cleanUp: `vz security-group remove db; vz security-group remove web`,
+	},
+	{
 		file: "docs/guests.md",
 		setUp: `xz -0 <"$TEMPLATES/busybox.tar" >rootfs.tar.xz
 mkdir .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519

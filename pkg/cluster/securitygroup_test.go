@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
 )
 
 var standardRules = map[string]string{
@@ -31,7 +33,7 @@ func TestFirewallRules(t *testing.T) {
 		"in tcp 80 to web": "other end", "out tcp from web": "other end", "in tcp from": "one subnet", "in tcp from a b": "one subnet", "in tcp from a 80": "one subnet",
 		"in tcp from 10.0.0.300": "not an address", "in tcp from 10.0.0.5/24": "could mean", "in tcp from ::ffff:10.0.0.1": "not an address",
 		"in tcp from fe80::1%eth0": "not an address", "in tcp from Web": "not an address", "out none to web": "nothing can follow",
-		"in tcp 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17": "more than 16", "in tcp " + strings.Repeat("1,", 300): "longer",
+		"in tcp " + strings.Repeat("1,", 300): "longer",
 	} {
 		_, err := ParseFirewallRule(text)
 		if invalid, ok := errors.AsType[*InvalidError](err); !ok || !strings.Contains(invalid.Why, why) {
@@ -64,14 +66,24 @@ func TestEditingAGroup(t *testing.T) {
 	if _, err := g.Edited(nil, []string{"in tcp 80"}); !errors.Is(err, ErrNotInList) {
 		t.Errorf("removing a part of a rule: %v", err)
 	}
-	var many []string
-	for i := range MaxGroupRules - 3 {
-		many = append(many, fmt.Sprint("in udp ", 1+i))
+}
+
+func TestLimitsOfGroups(t *testing.T) {
+	numbered := func(n int64, format string) (all []string) {
+		for i := range n {
+			all = append(all, fmt.Sprintf(format, i+1))
+		}
+		return all
 	}
-	if _, err := g.Edited(many, nil); err != nil {
-		t.Errorf("at the limit: %v", err)
-	}
-	if _, err := g.Edited(append(many, "out none"), nil); err == nil {
-		t.Error("one beyond the limit was taken")
-	}
+	limittest.Try(t, "rules of a security group", func(_ *testing.T, n int64) error {
+		_, err := SecurityGroup{Name: "a", Rules: []string{"in tcp 1,2,3"}}.Edited(numbered(n-3, "in udp %d"), nil)
+		return err
+	})
+	limittest.Try(t, "ports and ranges of a rule", func(_ *testing.T, n int64) error {
+		_, err := ParseFirewallRule("in tcp " + strings.Join(numbered(n, "%d"), ","))
+		return err
+	})
+	limittest.Try(t, "security groups of a container", func(_ *testing.T, n int64) error {
+		return Spec{Template: "a", Net: Network{SecurityGroups: numbered(n, "g%d")}}.WithDefaults().Validate()
+	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/internal/pieces"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -136,6 +137,13 @@ func TestLimits(t *testing.T) {
 				err = errOf(c.CreateNetwork(w.ctx, &vzpb.CreateNetworkRequest{OpKey: w.opKey(), Name: fmt.Sprint("net", i), Json: fmt.Appendf(nil, `{"driver":"bridged","vlan":%d}`, i+1)}))
 			}
 			return err
+		},
+		"security groups": func(w *world, c vzpb.ClusterClient, n int64) error {
+			w.store(n-1, func(tx *store.Tx, i int64) {
+				name := fmt.Sprint("g", i)
+				tx.Settings().Put(cluster.Setting{Name: record.GroupSetting(name), SecurityGroup: &cluster.SecurityGroup{Name: name}})
+			})
+			return errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "last"}))
 		},
 		"subnets of a network": func(w *world, c vzpb.ClusterClient, n int64) error {
 			var subnets []string

@@ -118,6 +118,15 @@ var (
 		"SetBackupSchedule": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.SetBackupSchedule(w.ctx, &vzpb.RepositoryRequest{OpKey: w.opKey(), Name: "priv"}))
 		},
+		"CreateSecurityGroup": func(w *world, c vzpb.ClusterClient) error {
+			w.editPrivileged(func(c *cluster.Container) { c.Spec.Net.SecurityGroups = []string{"lost"} })
+			return errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "lost"}))
+		},
+		"SetSecurityGroup": func(w *world, c vzpb.ClusterClient) error {
+			_ = errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "web"})) // once
+			w.editPrivileged(func(c *cluster.Container) { c.Spec.Net.SecurityGroups = []string{"web"} })
+			return errOf(c.SetSecurityGroup(w.ctx, &vzpb.SetSecurityGroupRequest{OpKey: w.opKey(), Name: "web", Add: []string{"in any"}}))
+		},
 		"CancelJob": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.CancelJob(w.ctx, &vzpb.CancelJobRequest{OpKey: w.opKey(), Id: w.restoring().TaskJob()}))
 		},
@@ -150,7 +159,7 @@ var (
 	}
 	// notAboutOneContainer at most move containers. TestOperatorsTemplate covers the templates. Batches consist of other calls.
 	notAboutOneContainer = []string{"CordonNode", "LabelNode", "Evacuate", "PrepareEvacuation", "RehearseEvacuation", "RestoreNode", "ControlMaintenance", "StartRolling", "ControlRolling",
-		"Rebalance", "ProposeRebalance", "ControlPlan", "ImportTemplate", "RemoveTemplate", "RunBatch", "RecoverNode"}
+		"Rebalance", "ProposeRebalance", "ControlPlan", "ImportTemplate", "RemoveTemplate", "RunBatch", "RecoverNode", "RemoveSecurityGroup"}
 )
 
 func (w *world) restore(c vzpb.ClusterClient, spec []byte) (*vzpb.ContainerResponse, error) {

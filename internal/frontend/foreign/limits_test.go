@@ -16,6 +16,10 @@ func TestLimitsOfSettings(t *testing.T) {
 		}
 		return eachOption(Setting{Value: strings.Join(options, ",")}, "", func(string, Setting) error { return nil })
 	})
+	limittest.Try(t, "lines of a file of Proxmox's firewall", func(_ *testing.T, n int64) error {
+		_, err := parseFirewallFile([]byte(strings.Repeat("[RULES]\n", int(n))))
+		return err
+	})
 	limittest.Try(t, "ranges of an ID map", func(_ *testing.T, n int64) (err error) {
 		var m IDMap
 		for i := int64(0); i < n && err == nil; i++ {

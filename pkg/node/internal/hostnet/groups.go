@@ -3,6 +3,7 @@ package hostnet
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/secgroup"
@@ -24,6 +25,15 @@ func (h *Links) Filter(ctx context.Context, c cluster.Container) (context.Contex
 	want := secgroup.Want{Groups: c.Spec.Net.SecurityGroups}
 	if c.Spec.Net.UsesDHCP() {
 		want.Always = []string{"in udp 68 from 0.0.0.0/0", "out udp 67 to 0.0.0.0/0", "in udp 546 from fe80::/10", "out udp 547 to ff02::1:2"}
+	}
+	networks, _ := h.networks.Defined()
+	for _, n := range networks {
+		if n.GatewayNode == "" || !slices.Contains(c.Spec.Net.Needs(), n.Name) {
+			continue
+		}
+		for _, s := range n.Subnets { // also without names, which can be turned on at any time
+			want.Always = append(want.Always, "out udp 53 to "+s.Gateway.String(), "out tcp 53 to "+s.Gateway.String())
+		}
 	}
 	return h.Filters.Attaching(ctx, c.CTID), h.Filters.Set(ctx, c.CTID, want)
 }

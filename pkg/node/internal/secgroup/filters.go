@@ -188,8 +188,11 @@ func (h *Filters) apply(ctx context.Context, ctid string, f *filter, want Want) 
 			}
 			programs = append(programs, p)
 		}
-		return h.write(ctid, want)
+		return nil
 	})
+	if err == nil {
+		err = h.write(ctid, want)
+	}
 	if err != nil {
 		return err
 	}

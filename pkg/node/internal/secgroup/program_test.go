@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -299,4 +300,17 @@ func TestImpliedRulesCloseNothing(t *testing.T) {
 			t.Errorf("%s: %v, %v", group, rules, err)
 		}
 	}
+}
+
+func TestLimits(t *testing.T) {
+	b := newBench(t)
+	b.load(t, nil)
+	limittest.Measured(t, "flows other than TCP whose answers a security group lets pass", int(b.all["101"].flows.MaxEntries()))
+	limittest.Try(t, "addresses in the groups that a node's rules name", func(_ *testing.T, n int64) error {
+		all := []netip.Addr{peer4}
+		for int64(len(all)) < n {
+			all = append(all, all[len(all)-1].Next())
+		}
+		return new(members).sync(map[string][]netip.Addr{"peers": all}, nil)
+	})
 }
