@@ -64,7 +64,7 @@ func (l Lab) prepare(ctx context.Context) error {
 	for _, line := range []string{
 		"network create bridged --driver bridged --gateway 10.77.0.1 --gateway fd77::1 --range 10.77.2.1-10.77.2.250 --range fd77::2:1-fd77::2:ffff" + lan,
 		"network create routed --driver routed --range 10.77.3.1-10.77.3.250 --range fd77::3:1-fd77::3:ffff" + lan,
-		"network create vxlan --driver vxlan --subnet 10.50.0.0/24 --subnet fd50::/64 --nat --gateway-node n3",
+		"network create vxlan --driver vxlan --subnet 10.50.0.0/24 --subnet fd50::/64 --nat --allow-inbound yes --gateway-node n3",
 		"node cordon n3",
 	} {
 		if r, err := l.CLI(ctx, strings.Fields(line)...); err != nil || r.Code != 0 || strings.Contains(r.Stderr, "warning") {

@@ -21,6 +21,7 @@ depends:
   - iproute2
   - nftables
 recommends:
+  - dnsmasq-base (>= 2.87)
   - lxcfs
   - restic
 scripts:

@@ -21,6 +21,7 @@ type Port struct {
 	Protocol   string `json:"protocol"`
 	Port       int    `json:"port"`
 	TargetPort int    `json:"target_port"`
+	LastPort   int    `json:"last_port,omitempty"`
 }
 
 // List returns the ports.
@@ -41,7 +42,7 @@ func (p *Ports) Clone() *Ports {
 
 // To returns the forward of the port to c.
 func (p Port) To(c Container) Forward {
-	return Forward{Protocol: p.Protocol, Port: p.Port, TargetPort: p.TargetPort, CTID: c.CTID, Created: c.Created}
+	return Forward{Protocol: p.Protocol, Port: p.Port, LastPort: p.LastPort, TargetPort: p.TargetPort, CTID: c.CTID, Created: c.Created}
 }
 
 // Validate checks a port that an archive names.
@@ -53,7 +54,8 @@ func (p Port) Validate() error {
 }
 
 func (p Port) String() string {
-	return fmt.Sprintf("%d/%s of network %s to %d", p.Port, p.Protocol, p.Network, p.TargetPort)
+	f := p.To(Container{})
+	return fmt.Sprintf("%s of network %s to %s", f.Label(), p.Network, f.TargetPorts())
 }
 
 // Settings returns the schedule without what has come of it.

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -104,6 +107,9 @@ func (d NetworkDef) validateNATAddresses() error {
 // MaxForwards bounds the forwarded ports of one network.
 const MaxForwards = 512
 
+// MaxShiftedPorts bounds the ports of a network's ranges that lead to other port numbers. The gateway needs an entry for each.
+const MaxShiftedPorts = 4096
+
 // Forward publishes a container's port on its network's NAT addresses. Since [Format5].
 type Forward struct {
 	Protocol   string `json:"protocol"` // tcp or udp
@@ -112,10 +118,45 @@ type Forward struct {
 	TargetPort int    `json:"target_port"`
 	// Created is when the container was: a later one with the same CTID does not inherit the port.
 	Created time.Time `json:"container_created,omitzero"`
+	// LastPort ends a range that begins at Port, and leads to as many ports from TargetPort on; 0: one port. Since [Format6].
+	LastPort int `json:"last_port,omitempty"`
 }
 
-// Label is the port as in 80/tcp.
-func (f Forward) Label() string { return strconv.Itoa(f.Port) + "/" + f.Protocol }
+// Last is the highest published port.
+func (f Forward) Last() int { return cmp.Or(f.LastPort, f.Port) }
+
+// Ports are the published ones, as in 80 or 8000-8009.
+func (f Forward) Ports() string { return f.portsFrom(f.Port) }
+
+// TargetPorts are the container's, in the same form.
+func (f Forward) TargetPorts() string { return f.portsFrom(f.TargetPort) }
+
+func (f Forward) portsFrom(first int) string {
+	if f.LastPort == 0 {
+		return strconv.Itoa(first)
+	}
+	return fmt.Sprintf("%d-%d", first, first+f.LastPort-f.Port)
+}
+
+// ParsePorts reads what [Forward.Ports] writes. last is 0 for one port. [Forward.Validate] checks the values.
+func ParsePorts(text string) (first, last int, err error) {
+	from, to, ranged := strings.Cut(text, "-")
+	if !ranged {
+		to = from
+	}
+	first, err1 := strconv.Atoi(from)
+	last, err2 := strconv.Atoi(to)
+	if cmp.Or(err1, err2) != nil || !AllDigits(from) || !AllDigits(to) || last < first {
+		return 0, 0, &InvalidError{"port", text, "not a port number or a range of them", "give one of 1 to 65535, or FIRST-LAST"}
+	}
+	if last == first {
+		last = 0
+	}
+	return first, last, nil
+}
+
+// Label is the port as in 80/tcp, or 8000-8009/udp.
+func (f Forward) Label() string { return f.Ports() + "/" + f.Protocol }
 
 // Validate checks the protocol and the ports. The error is an [InvalidError].
 func (f Forward) Validate() error {
@@ -126,6 +167,13 @@ func (f Forward) Validate() error {
 		if port < 1 || port > 65535 {
 			return &InvalidError{"port", strconv.Itoa(port), "out of range", "use 1 to 65535"}
 		}
+	}
+	switch {
+	case f.LastPort == 0:
+	case f.LastPort <= f.Port || f.LastPort > 65535:
+		return &InvalidError{"port", f.Ports(), "not a range of ports", "give a last port above the first, up to 65535"}
+	case f.TargetPort+f.LastPort-f.Port > 65535:
+		return &InvalidError{"port", f.TargetPorts(), "the container's ports end above 65535", "begin them lower"}
 	}
 	return nil
 }
@@ -143,6 +191,7 @@ type ForwardRoute struct {
 	Protocol string         `json:"protocol"`
 	Listen   netip.AddrPort `json:"listen"`
 	Target   netip.AddrPort `json:"target"`
+	LastPort int            `json:"last_port,omitempty"` // see [Forward.LastPort]
 }
 
 // RoutesOf leads each NAT address to the container's first address of that IP version in the network.
@@ -153,7 +202,7 @@ func (d NetworkDef) RoutesOf(f Forward, c Container) []ForwardRoute {
 			ip := AddrOf(a)
 			listen := netip.AddrPortFrom(d.NATAddress(ip), uint16(f.Port))
 			if netif.Network == d.Name && listen.IsValid() && !slices.ContainsFunc(routes, func(r ForwardRoute) bool { return r.Listen == listen }) {
-				routes = append(routes, ForwardRoute{Protocol: f.Protocol, Listen: listen, Target: netip.AddrPortFrom(ip, uint16(f.TargetPort))})
+				routes = append(routes, ForwardRoute{Protocol: f.Protocol, Listen: listen, Target: netip.AddrPortFrom(ip, uint16(f.TargetPort)), LastPort: f.LastPort})
 			}
 		}
 	}

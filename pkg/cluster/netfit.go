@@ -20,6 +20,8 @@ type HostNet struct {
 	Blocked map[string]string `json:"blocked,omitempty"`
 	// NoRouting says the same, by network, of what the node would have to route as its gateway.
 	NoRouting map[string]string `json:"no_routing,omitempty"`
+	// NoDNS says, by network or for [AnyNetwork], why the node would not answer for names as the gateway. Since [Format6].
+	NoDNS map[string]string `json:"no_dns,omitempty"`
 	// Untested says why the firewall could not be tested in full.
 	Untested string `json:"untested,omitempty"`
 	// Gateway is the containers' gateway address if the default bridge has it. The cluster cannot move that gateway.
@@ -40,12 +42,12 @@ const MaxBridges = 256
 // Equal compares two reports.
 func (h HostNet) Equal(o HostNet) bool {
 	return h.DefaultBridge == o.DefaultBridge && slices.Equal(h.Bridges, o.Bridges) && maps.Equal(h.Unusable, o.Unusable) &&
-		maps.Equal(h.Blocked, o.Blocked) && maps.Equal(h.NoRouting, o.NoRouting) && h.Untested == o.Untested && h.Gateway == o.Gateway
+		maps.Equal(h.Blocked, o.Blocked) && maps.Equal(h.NoRouting, o.NoRouting) && maps.Equal(h.NoDNS, o.NoDNS) && h.Untested == o.Untested && h.Gateway == o.Gateway
 }
 
 // Clone returns a deep copy.
 func (h HostNet) Clone() HostNet {
-	h.Paths = slices.Clone(h.Paths)
+	h.Paths, h.NoDNS = slices.Clone(h.Paths), maps.Clone(h.NoDNS)
 	h.Bridges, h.Unusable, h.Blocked, h.NoRouting = slices.Clone(h.Bridges), maps.Clone(h.Unusable), maps.Clone(h.Blocked), maps.Clone(h.NoRouting)
 	return h
 }

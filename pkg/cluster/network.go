@@ -58,14 +58,28 @@ type NetworkDef struct {
 	NATAddresses []netip.Addr `json:"nat_addresses,omitempty"`
 	Forwards     []Forward    `json:"forwards,omitempty"`
 	Role         GatewayRole  `json:"gateway_role,omitzero"`
+
+	// DNS: the gateway answers for the containers' names. AllowInbound: with NAT, it routes new connections to the containers' own
+	// addresses. Nil in a request leaves the choice to the cluster. Nil in a record is no DNS, and all connections. Since [Format6].
+	DNS          *bool `json:"dns,omitempty"`
+	AllowInbound *bool `json:"allow_inbound,omitempty"`
 }
 
 // Clone returns a deep copy.
 func (d NetworkDef) Clone() NetworkDef {
 	d.Subnets, d.Nodes = slices.Clone(d.Subnets), slices.Clone(d.Nodes)
 	d.NATAddresses, d.Forwards, d.Role = slices.Clone(d.NATAddresses), slices.Clone(d.Forwards), d.Role.Clone()
+	if d.DNS != nil {
+		d.DNS = new(*d.DNS)
+	}
+	if d.AllowInbound != nil {
+		d.AllowInbound = new(*d.AllowInbound)
+	}
 	return d
 }
+
+// BlocksInbound tells whether the gateway lets in only answers and forwarded ports.
+func (d NetworkDef) BlocksInbound() bool { return d.AllowInbound != nil && !*d.AllowInbound }
 
 // On tells whether a node is meant to have the network.
 func (d NetworkDef) On(node string) bool { return len(d.Nodes) == 0 || slices.Contains(d.Nodes, node) }
@@ -106,6 +120,8 @@ func (d NetworkDef) validateOptions() error {
 		{"vni", strconv.Itoa(d.VNI), "the driver vxlan", d.VNI != 0 && !overlay},
 		{"nat", "yes", "the driver vxlan", d.NAT && !overlay},
 		{"gateway-node", d.GatewayNode, "the driver vxlan", d.GatewayNode != "" && !overlay},
+		{"dns", "yes", "a gateway node, which the driver vxlan has with --nat or --gateway-node", d.ServesDNS() && !d.NAT && d.GatewayNode == ""},
+		{"allow-inbound", "no", "--nat", d.BlocksInbound() && !d.NAT},
 	} {
 		if o.wrong {
 			return &InvalidError{o.flag, o.value, "it applies only with " + o.needs, "leave it out"}
@@ -217,11 +233,26 @@ type NodeNetwork struct {
 	// Only the GatewayNode is told these.
 	Routes   []ForwardRoute    `json:"routes,omitempty"`   // in place of Forwards
 	Contacts map[string]string `json:"contacts,omitempty"` // by name: the addresses of the agents that Role names
+	Zone     Zone              `json:"zone,omitzero"`
 }
 
-// Rules is equal for two orders under which the gateway translates addresses alike.
+// Rules is equal for two orders under which the gateway translates and filters alike.
 func (n NodeNetwork) Rules() string {
-	sum := sha256.Sum256(fmt.Append(nil, n.NATAddresses, n.Routes))
+	type route struct { // as agents before Format6 print it
+		Protocol       string
+		Listen, Target netip.AddrPort
+	}
+	var routes []route
+	var newer []byte
+	for i, r := range n.Routes {
+		if routes = append(routes, route{r.Protocol, r.Listen, r.Target}); r.LastPort != 0 {
+			newer = fmt.Appendf(newer, " %d-%d", i, r.LastPort)
+		}
+	}
+	if n.ServesDNS() || n.BlocksInbound() {
+		newer = fmt.Appendf(newer, " %t %t", n.ServesDNS(), n.BlocksInbound())
+	}
+	sum := sha256.Sum256(append(fmt.Append(nil, n.NATAddresses, routes), newer...))
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -234,6 +265,8 @@ type NetworkStatus struct {
 	Leases     []AddressLease    `json:"leases,omitempty"` // only if the network was asked for by name
 	// GatewayProblem says why its gateway does not work as the record says; empty if it does.
 	GatewayProblem string `json:"gateway_problem,omitempty"`
+	// DNSProblem says why its gateway does not answer for names although it should. Since [Format6].
+	DNSProblem string `json:"dns_problem,omitempty"`
 }
 
 // AddressLease is one container's interface in a network.

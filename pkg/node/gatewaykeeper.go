@@ -50,6 +50,7 @@ type keeper struct {
 	resigned bool       // the host is known not to be set up
 	serving  bool       // this life of the agent has set it up
 	rules    string
+	zone     cluster.Zone
 	lost     string
 	until    time.Duration // the deadline in force
 	vouched  witnessWord
@@ -170,7 +171,7 @@ func (k *keeper) serve(ctx context.Context, n cluster.NodeNetwork, until time.Du
 		}
 		k.until = until
 	}
-	if now < k.repairAt && (k.rules == n.Rules() || k.failures > 0) {
+	if now < k.repairAt && (k.rules == n.Rules() && reflect.DeepEqual(k.zone, n.Zone) || k.failures > 0) {
 		return k.serving
 	}
 	var connections [][]byte
@@ -193,7 +194,7 @@ func (k *keeper) serve(ctx context.Context, n cluster.NodeNetwork, until time.Du
 		k.lost = brief(errors.Join(unfetched, lost))
 		g.a.log.Info("this node is the gateway", "network", n.Name, "epoch", n.Role.Epoch, "connections", len(connections), "lost", k.lost)
 	}
-	k.serving, k.rules, k.until, k.failures, k.failed = true, n.Rules(), until, 0, nil
+	k.serving, k.rules, k.zone, k.until, k.failures, k.failed = true, n.Rules(), n.Zone, until, 0, nil
 	k.repairAt, k.pause = now+k.pause, min(2*k.pause, networkPeriod)
 	return true
 }

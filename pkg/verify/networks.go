@@ -49,12 +49,32 @@ func gateway(s *Snapshot, def cluster.NetworkStatus, f found) {
 		f(cluster.Finding{Code: "gateway-pinned", Severity: cluster.Note, Object: object, Do: "correct that; until then replace a dead one with " + replace,
 			Text: fmt.Sprintf("its gateway %s is not replaced if it fails: %s", n.Name, def.Role.Pinned)})
 	}
+	services(s, def, f)
 	for _, forward := range def.Forwards {
 		i := slices.IndexFunc(s.Containers, func(c cluster.Container) bool { return c.CTID == forward.CTID })
 		if i >= 0 && len(def.RoutesOf(forward, s.Containers[i])) == 0 {
 			f(cluster.Finding{Code: "forward-unused", Object: object,
 				Text: fmt.Sprintf("port %s leads nowhere: %s has no fitting address in the network", forward.Label(), title(s.Containers[i])),
-				Do:   fmt.Sprintf("give it one, or 'vzctl-cluster network forward remove %s %d --protocol %s'", def.Name, forward.Port, forward.Protocol)})
+				Do:   fmt.Sprintf("give it one, or 'vzctl-cluster network forward remove %s %s --protocol %s'", def.Name, forward.Ports(), forward.Protocol)})
+		}
+	}
+}
+
+// services checks what a gateway does beside routing.
+func services(s *Snapshot, def cluster.NetworkStatus, f found) {
+	object := "network " + def.Name
+	if def.NAT && def.AllowInbound == nil {
+		f(cluster.Finding{Code: "nat-open", Severity: cluster.Note, Object: object, Text: "whoever has a route to its gateway reaches all ports of its containers",
+			Do: fmt.Sprintf("'vzctl-cluster network set %s --allow-inbound no' lets in only answers and forwarded ports; with yes it stays open", def.Name)})
+	}
+	if def.DNSProblem != "" {
+		f(cluster.Finding{Code: "dns-down", Object: object, Text: def.DNSProblem, Passing: true,
+			Do: fmt.Sprintf("correct that on the node, or choose another: 'vzctl-cluster network set %s --gateway-node NODE'", def.Name)})
+	}
+	for _, n := range s.Nodes {
+		if why := n.Info.CannotServeDNS(def.Name); why != "" && def.ServesDNS() && n.Name != def.GatewayNode && slices.Contains(def.Ready, n.Name) {
+			f(cluster.Finding{Code: "dns-down", Severity: cluster.Note, Object: object, Do: "correct that on the node",
+				Text: fmt.Sprintf("node %s would not answer for names as its gateway: %s", n.Name, why)})
 		}
 	}
 }

@@ -90,9 +90,11 @@ type SetNetworkRequest struct {
 	GatewayNode   string                 `protobuf:"bytes,3,opt,name=gateway_node,json=gatewayNode,proto3" json:"gateway_node,omitempty"` // empty: unchanged
 	Nodes         []string               `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`                                // empty: unchanged
 	AllNodes      bool                   `protobuf:"varint,5,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
-	AntiSpoofing  string                 `protobuf:"bytes,6,opt,name=anti_spoofing,json=antiSpoofing,proto3" json:"anti_spoofing,omitempty"` // of the network "default": yes or no; empty: unchanged
-	NatAddresses  []string               `protobuf:"bytes,7,rep,name=nat_addresses,json=natAddresses,proto3" json:"nat_addresses,omitempty"` // all that it is to have, or "none"; empty: unchanged
-	Force         bool                   `protobuf:"varint,8,opt,name=force,proto3" json:"force,omitempty"`                                  // with gateway_node: the present one is down, although it cannot be fenced
+	AntiSpoofing  string                 `protobuf:"bytes,6,opt,name=anti_spoofing,json=antiSpoofing,proto3" json:"anti_spoofing,omitempty"`         // of the network "default": yes or no; empty: unchanged
+	NatAddresses  []string               `protobuf:"bytes,7,rep,name=nat_addresses,json=natAddresses,proto3" json:"nat_addresses,omitempty"`         // all that it is to have, or "none"; empty: unchanged
+	Force         bool                   `protobuf:"varint,8,opt,name=force,proto3" json:"force,omitempty"`                                          // with gateway_node: the present one is down, although it cannot be fenced
+	Dns           *bool                  `protobuf:"varint,9,opt,name=dns,proto3,oneof" json:"dns,omitempty"`                                        // unset: unchanged
+	AllowInbound  *bool                  `protobuf:"varint,10,opt,name=allow_inbound,json=allowInbound,proto3,oneof" json:"allow_inbound,omitempty"` // unset: unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,6 +181,20 @@ func (x *SetNetworkRequest) GetNatAddresses() []string {
 func (x *SetNetworkRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *SetNetworkRequest) GetDns() bool {
+	if x != nil && x.Dns != nil {
+		return *x.Dns
+	}
+	return false
+}
+
+func (x *SetNetworkRequest) GetAllowInbound() bool {
+	if x != nil && x.AllowInbound != nil {
+		return *x.AllowInbound
 	}
 	return false
 }
@@ -499,6 +515,7 @@ type AddForwardRequest struct {
 	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`                               // on the network's NAT addresses
 	Container     string                 `protobuf:"bytes,5,opt,name=container,proto3" json:"container,omitempty"`                      // CTID or name
 	TargetPort    uint32                 `protobuf:"varint,6,opt,name=target_port,json=targetPort,proto3" json:"target_port,omitempty"` // 0: the same as port
+	LastPort      uint32                 `protobuf:"varint,7,opt,name=last_port,json=lastPort,proto3" json:"last_port,omitempty"`       // of a range that begins at port; 0: one port
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -575,12 +592,20 @@ func (x *AddForwardRequest) GetTargetPort() uint32 {
 	return 0
 }
 
+func (x *AddForwardRequest) GetLastPort() uint32 {
+	if x != nil {
+		return x.LastPort
+	}
+	return 0
+}
+
 type RemoveForwardRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
-	Protocol      string                 `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"` // empty: tcp
-	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
+	Protocol      string                 `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"`                  // empty: tcp
+	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`                         // of a range, the first
+	LastPort      uint32                 `protobuf:"varint,5,opt,name=last_port,json=lastPort,proto3" json:"last_port,omitempty"` // 0: wherever the range ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -639,6 +664,13 @@ func (x *RemoveForwardRequest) GetProtocol() string {
 func (x *RemoveForwardRequest) GetPort() uint32 {
 	if x != nil {
 		return x.Port
+	}
+	return 0
+}
+
+func (x *RemoveForwardRequest) GetLastPort() uint32 {
+	if x != nil {
+		return x.LastPort
 	}
 	return 0
 }
@@ -1063,7 +1095,7 @@ const file_network_proto_rawDesc = "" +
 	"\x14CreateNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04json\x18\x03 \x01(\fR\x04json\"\xf4\x01\n" +
+	"\x04json\x18\x03 \x01(\fR\x04json\"\xcf\x02\n" +
 	"\x11SetNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -1072,7 +1104,12 @@ const file_network_proto_rawDesc = "" +
 	"\tall_nodes\x18\x05 \x01(\bR\ballNodes\x12#\n" +
 	"\ranti_spoofing\x18\x06 \x01(\tR\fantiSpoofing\x12#\n" +
 	"\rnat_addresses\x18\a \x03(\tR\fnatAddresses\x12\x14\n" +
-	"\x05force\x18\b \x01(\bR\x05force\"A\n" +
+	"\x05force\x18\b \x01(\bR\x05force\x12\x15\n" +
+	"\x03dns\x18\t \x01(\bH\x00R\x03dns\x88\x01\x01\x12(\n" +
+	"\rallow_inbound\x18\n" +
+	" \x01(\bH\x01R\fallowInbound\x88\x01\x01B\x06\n" +
+	"\x04_dnsB\x10\n" +
+	"\x0e_allow_inbound\"A\n" +
 	"\x14RemoveNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x17\n" +
@@ -1089,7 +1126,7 @@ const file_network_proto_rawDesc = "" +
 	"\banswered\x18\x01 \x03(\v2+.vz.v1.ProbeAddressesResponse.AnsweredEntryR\banswered\x1a;\n" +
 	"\rAnsweredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd0\x01\n" +
 	"\x11AddForwardRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x1a\n" +
@@ -1097,12 +1134,14 @@ const file_network_proto_rawDesc = "" +
 	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1c\n" +
 	"\tcontainer\x18\x05 \x01(\tR\tcontainer\x12\x1f\n" +
 	"\vtarget_port\x18\x06 \x01(\rR\n" +
-	"targetPort\"w\n" +
+	"targetPort\x12\x1b\n" +
+	"\tlast_port\x18\a \x01(\rR\blastPort\"\x94\x01\n" +
 	"\x14RemoveForwardRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
-	"\x04port\x18\x04 \x01(\rR\x04port\"1\n" +
+	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1b\n" +
+	"\tlast_port\x18\x05 \x01(\rR\blastPort\"1\n" +
 	"\x15RemoveForwardResponse\x12\x18\n" +
 	"\awarning\x18\x01 \x01(\tR\awarning\"/\n" +
 	"\x13ListForwardsRequest\x12\x18\n" +
@@ -1177,6 +1216,7 @@ func file_network_proto_init() {
 	if File_network_proto != nil {
 		return
 	}
+	file_network_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -55,7 +55,7 @@ func (r *Runtime) populate(ctx context.Context, c cluster.Container, templateTar
 	return r.copies.Storage.Populate(ctx, root, c.Digest, c.IDBase, into)
 }
 
-func (r *Runtime) names() guestnames.Writer { return guestnames.Writer{Nameservers: r.cfg.Nameservers} }
+func (r *Runtime) names() guestnames.Writer { return r.boxes.Names() }
 
 // Attach implements [node.Runtime].
 func (r *Runtime) Attach(ctx context.Context, c cluster.Container) error {

@@ -44,7 +44,7 @@ var (
 type needs struct {
 	paths   []hostfw.Path
 	entries []entry
-	own     map[netip.Addr]bool // the host's ends of tunnels
+	own     map[netip.Addr]bool // the host's ends of tunnels, and its name servers
 }
 
 type entry struct {
@@ -82,6 +82,9 @@ func (h *Host) needsOf(report *cluster.HostNet, underlay netip.Addr) (n needs) {
 		own, subnets := deviceName(bridgePrefix, def.ID), def.Subnets
 		if len(subnets) == 0 {
 			subnets = sampleSubnets
+		}
+		for _, s := range def.Subnets {
+			n.own[s.Gateway] = n.own[s.Gateway] || def.ServesDNS()
 		}
 		switch {
 		case def.Driver == cluster.DriverRouted:
@@ -168,6 +171,10 @@ func (n *needs) overlay(report *cluster.HostNet, def cluster.NodeNetwork, underl
 			kinds = append(kinds, hostfw.Forwarded)
 		}
 		n.routed(&report.NoRouting, def.Name, deviceName(bridgePrefix, def.ID), uplink, s, kinds...)
+		if br, err := netlink.LinkByName(deviceName(bridgePrefix, def.ID)); err == nil && def.ServesDNS() {
+			client, _ := n.samples(s)
+			n.add(&report.NoDNS, def.Name, hostfw.Path{Kind: hostfw.DNS, Device: hostfw.DeviceOf(br), Near: s.Gateway, Far: []netip.Addr{client}})
+		}
 	}
 }
 

@@ -143,8 +143,11 @@ func (g *Gateways) fence(n cluster.NodeNetwork, br netlink.Link, lans map[netip.
 }
 
 func (g *Gateways) setRules(n cluster.NodeNetwork, lans map[netip.Addr]lan) (changed bool, err error) {
-	if !n.NAT {
-		return false, nil
+	if !n.NAT && !n.ServesDNS() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.rules, n.ID)
+		return false, removeRules(n.ID)
 	}
 	names := map[netip.Addr]string{}
 	for nat, l := range lans {

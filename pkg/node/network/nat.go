@@ -37,7 +37,7 @@ func familyOf(ip netip.Addr) string {
 	return "ip"
 }
 
-// natRules returns the rules of a network with NAT. lans names the device of each NAT address.
+// natRules returns the rules of a network's gateway. lans names the device of each NAT address.
 func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 	r, table, bridge := ruleset{id: n.ID}, natTable(n.ID), deviceName(bridgePrefix, n.ID)
 	var script strings.Builder
@@ -46,6 +46,24 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 	rule := func(chain, format string, args ...any) {
 		fmt.Fprintf(&script, "add rule inet %s %s %s\n", table, chain, fmt.Sprintf(format, args...))
 		r.rules++
+	}
+	if n.ServesDNS() { // the host would answer on any device
+		chain("input", "{ type filter hook input priority 0; }")
+		for _, s := range n.Subnets {
+			rule("input", `%s daddr %s iifname != { %q, "lo" } meta l4proto { tcp, udp } th dport 53 drop`, familyOf(s.Gateway), s.Gateway, bridge)
+		}
+	}
+	if !n.NAT {
+		r.script = script.String()
+		return r
+	}
+	if n.BlocksInbound() {
+		chain("inbound", "{ type filter hook forward priority 0; }")
+		rule("inbound", "oifname != %q accept", bridge)
+		rule("inbound", "iifname %q accept", bridge)
+		rule("inbound", "ct state established,related accept")
+		rule("inbound", "ct status dnat accept")
+		rule("inbound", "counter drop")
 	}
 	// Before the host's own NAT rules, of which the first that matches would decide.
 	chain("postrouting", "{ type nat hook postrouting priority 99; }")
@@ -75,10 +93,32 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 		rule("forward", "%s daddr %s drop", familyOf(nat), nat)
 	}
 	for _, f := range n.Routes {
-		rule("ports", "%s daddr %s meta l4proto %d th dport %d dnat %[1]s to %[5]s", familyOf(f.Listen.Addr()), f.Listen.Addr(), protocolOf(f), f.Listen.Port(), f.Target)
+		rule("ports", "%s daddr %s meta l4proto %d th dport %s dnat %[1]s to %[5]s", familyOf(f.Listen.Addr()), f.Listen.Addr(), protocolOf(f), forwardOf(f).Ports(), targetOf(f))
 	}
 	r.script = script.String()
 	return r
+}
+
+// forwardOf returns the ports of a route.
+func forwardOf(r cluster.ForwardRoute) cluster.Forward {
+	return cluster.Forward{Port: int(r.Listen.Port()), LastPort: r.LastPort, TargetPort: int(r.Target.Port())}
+}
+
+// targetOf is where a route leads, for nft. Given a range of ports, that would choose any one of them.
+func targetOf(r cluster.ForwardRoute) string {
+	f := forwardOf(r)
+	switch {
+	case f.LastPort == 0:
+		return r.Target.String()
+	case f.TargetPort == f.Port:
+		return r.Target.Addr().String()
+	}
+	var pairs []string
+	for port := f.Port; port <= f.LastPort; port++ {
+		pairs = append(pairs, fmt.Sprint(port, " : ", port-f.Port+f.TargetPort))
+	}
+	host, _, _ := strings.CutLast(r.Target.String(), ":")
+	return fmt.Sprintf("%s : th dport map { %s }", host, strings.Join(pairs, ", "))
 }
 
 func protocolOf(f cluster.ForwardRoute) uint8 {
@@ -156,7 +196,9 @@ func portable(n cluster.NetworkDef, f conntrack.Flow) bool {
 func outdated(n cluster.NodeNetwork, former []netip.Addr, f conntrack.Flow) bool {
 	if to := f.Original.Destination; slices.Contains(former, to.Addr()) {
 		return !slices.ContainsFunc(n.Routes, func(r cluster.ForwardRoute) bool {
-			return r.Listen == to && r.Target == f.Reply.Source && protocolOf(r) == f.Protocol
+			ports, port := forwardOf(r), int(to.Port())
+			return r.Listen.Addr() == to.Addr() && ports.Port <= port && port <= ports.Last() && protocolOf(r) == f.Protocol &&
+				f.Reply.Source == netip.AddrPortFrom(r.Target.Addr(), uint16(port-ports.Port+ports.TargetPort))
 		})
 	}
 	as := f.Reply.Destination.Addr()

@@ -37,6 +37,8 @@ var Kind = kind.Kind{
 		{Name: "anti_spoofing", Type: kind.Bool, Default: true, Fixed: true, Doc: "Containers can use only their own addresses."},
 		{Name: "nat", Type: kind.Bool, Fixed: true, Doc: "An overlay's gateway translates what leaves."},
 		{Name: "nat_addresses", Type: kind.Set, Same: sameNATAddresses, Doc: "Spare addresses of the nodes' LAN that follow the gateway."},
+		{Name: "dns", Type: kind.Bool, Mode: kind.Chosen, Doc: "The gateway is the containers' name server, and answers for `NAME.NETWORK.internal`. A new network with a gateway has it."},
+		{Name: "allow_inbound", Type: kind.Bool, Mode: kind.Chosen, Doc: "With `nat`: new connections come in to the containers' own addresses, beside forwarded ports. In a new network they do not."},
 		{Name: "initial_gateway_node", Type: kind.String, WriteOnly: true, Doc: "The first gateway of an overlay. Without `nat`, it has one only if this is given."},
 		{Name: "id", Type: kind.String, Mode: kind.Computed, Doc: "Its name."},
 		{Name: "gateway_node", Type: kind.String, Mode: kind.Computed, Doc: "The node that is its gateway."},
@@ -55,11 +57,20 @@ func chosenIfZero(name string) func(want, have object.Object) bool {
 func definition(o object.Object) (d cluster.NetworkDef, err error) {
 	d = cluster.NetworkDef{Name: o.Text("name"), Driver: cluster.NetworkDriver(o.Text("driver")), Nodes: object.Strings(o["nodes"]),
 		Bridge: o.Text("bridge"), VLAN: int(o.Int("vlan")), Uplink: o.Text("uplink"), VNI: int(o.Int("vni")), MTU: int(o.Int("mtu")),
-		AllowSpoofing: o["anti_spoofing"] == false, NAT: o.Bool("nat"), GatewayNode: o.Text("initial_gateway_node")}
+		AllowSpoofing: o["anti_spoofing"] == false, NAT: o.Bool("nat"), GatewayNode: o.Text("initial_gateway_node"),
+		DNS: given(o, "dns"), AllowInbound: given(o, "allow_inbound")}
 	if d.Subnets, err = parseSubnets(o); err == nil {
 		d.NATAddresses, err = parseNATAddresses(o)
 	}
 	return d, err
+}
+
+// given is nil for an attribute that is left to the cluster.
+func given(o object.Object, name string) *bool {
+	if on, ok := o[name].(bool); ok {
+		return &on
+	}
+	return nil
 }
 
 func parseNATAddresses(o object.Object) (all []netip.Addr, err error) {
@@ -121,6 +132,7 @@ func warn(c *kind.Call, n cluster.NetworkStatus) {
 		c.Warn("Node "+node+" lacks the network "+n.Name, n.Problems[node])
 	}
 	c.Warn("The gateway of network "+n.Name+" does not work", n.GatewayProblem)
+	c.Warn("The names of network "+n.Name+" do not resolve", n.DNSProblem)
 }
 
 func read(ctx context.Context, c *kind.Call, prior object.Object) (object.Object, error) {
@@ -134,7 +146,7 @@ func read(ctx context.Context, c *kind.Call, prior object.Object) (object.Object
 	}
 	return object.Object{"id": n.Name, "name": n.Name, "driver": string(n.Driver), "subnets": describeSubnets(n.Subnets), "nodes": object.Set(n.Nodes),
 		"bridge": n.Bridge, "vlan": int64(n.VLAN), "uplink": n.Uplink, "vni": int64(n.VNI), "mtu": int64(n.MTU), "anti_spoofing": !n.AllowSpoofing,
-		"nat": n.NAT, "nat_addresses": object.Set(nats), "gateway_node": n.GatewayNode}, err
+		"nat": n.NAT, "nat_addresses": object.Set(nats), "gateway_node": n.GatewayNode, "dns": n.ServesDNS(), "allow_inbound": !n.BlocksInbound()}, err
 }
 
 func update(ctx context.Context, c *kind.Call, prior, planned object.Object) error {
@@ -147,6 +159,12 @@ func update(ctx context.Context, c *kind.Call, prior, planned object.Object) err
 		if ch.NATAddresses = object.Strings(planned["nat_addresses"]); ch.NATAddresses == nil {
 			ch.NATAddresses = []string{"none"}
 		}
+	}
+	if planned.Differs(prior, "dns") {
+		ch.DNS = given(planned, "dns")
+	}
+	if planned.Differs(prior, "allow_inbound") {
+		ch.AllowInbound = given(planned, "allow_inbound")
 	}
 	n, err := c.UpdateNetwork(ctx, prior.Text("id"), ch)
 	warn(c, n)

@@ -12,9 +12,12 @@ import { notify } from "../ui/notices";
 import { Alert, Pending, Warnings } from "../ui/prose";
 import { Table } from "../ui/table";
 import { NodeSelect } from "./choices";
-import { type Network, problemsOf } from "./networks";
+import { dnsLabel, inboundLabel, type Network, problemsOf } from "./networks";
 
 type Forward = Schema["ForwardResponse"];
+
+const rangeEnd = (f: Forward, first = 0) => (f.last_port ? `-${first + f.last_port - (f.port ?? 0)}` : "");
+const portsOf = (f: Forward) => `${f.port}${rangeEnd(f, f.port)}`;
 
 export function NetworkView({ name }: { name: string }) {
   const { data: n, error } = usePoll(() => ok(api.GET("/v1/networks/{network}", onNetwork(name))), name, 5000);
@@ -51,6 +54,8 @@ export function NetworkView({ name }: { name: string }) {
               MTU: n.mtu,
               "Gateway node": n.gateway_node && <NodeLink name={n.gateway_node} />,
               NAT: n.nat && (n.nat_addresses?.join(", ") || "to an address of the gateway node"),
+              "Lets in": n.nat && (n.allow_inbound === false ? "answers and forwarded ports" : "all connections"),
+              DNS: n.gateway_node && (n.dns ? `NAME.${n.name}.internal` : "off"),
               "Anti-spoofing": n.allow_spoofing ? "off" : "on",
               "Only on": n.nodes?.join(", "),
               "Ready on": n.ready?.join(", ") || "no node",
@@ -65,6 +70,7 @@ export function NetworkView({ name }: { name: string }) {
 function ChangeDialog({ n: latest }: { n: Network }) {
   const [n, setBase] = useState(latest);
   const [nodes, nat] = [n.nodes?.join(", ") ?? "", n.nat_addresses?.join(", ") ?? ""];
+  const inbound = n.allow_inbound !== false;
   const run = (v: Values) =>
     ok(
       api.PATCH("/v1/networks/{network}", {
@@ -75,6 +81,8 @@ function ChangeDialog({ n: latest }: { n: Network }) {
             : {
                 ...(v("nodes") !== nodes && { nodes: parseList(v("nodes")), all_nodes: !v("nodes") }),
                 ...(v("nat") !== nat && { nat_addresses: parseList(v("nat") || "none") }),
+                ...(!!v("dns") !== !!n.dns && { dns: !n.dns }),
+                ...(n.nat && !!v("inbound") !== inbound && { allow_inbound: !inbound }),
                 ...(v("node") !== (n.gateway_node ?? "") && { gateway_node: v("node"), force: !!v("force") }),
               },
       }),
@@ -87,6 +95,8 @@ function ChangeDialog({ n: latest }: { n: Network }) {
         <Field label="Nodes" name="nodes" value={nodes} hint="Empty: all" />
       )}
       {n.nat && <Field label="NAT addresses" name="nat" value={nat} />}
+      {n.nat && <Check label={inboundLabel} name="inbound" checked={inbound} />}
+      {n.gateway_node && <Check label={`${dnsLabel}, from their next start`} name="dns" checked={!!n.dns} />}
       {n.gateway_node && <NodeSelect label="Gateway node" value={n.gateway_node} first={{}} />}
       {n.gateway_node && n.gateway_problem && <Check label={`Force: I have made sure that ${n.gateway_node} is off`} name="force" />}
     </Dialog>
@@ -98,13 +108,15 @@ function Forwards({ n }: { n: Network }) {
   const { data, error } = usePoll(() => ok(api.GET("/v1/networks/{network}/forwards", at)), n.name, 5000);
   const warn = ({ warning }: { warning: string }) => void (warning && notify(`The change is stored, but not in force: ${warning}`, "bad"));
   const add = async (v: Values) => {
-    const body = { port: parseNumber(v("port")), container: v("container"), target_port: parseNumber(v("target") || "0") };
+    const [, first = v("port"), last = "0"] = /^(\d+)\s*-\s*(\d+)$/.exec(v("port")) ?? [];
+    const ports = { port: parseNumber(first), last_port: parseNumber(last), target_port: parseNumber(v("target") || "0") };
+    const body = { ...ports, container: v("container") };
     warn(await ok(api.POST("/v1/networks/{network}/forwards", { ...at, body: { ...body, protocol: v.choice("protocol") } })));
   };
   const remove = (f: Forward) => (
     <Dialog
       label="Remove"
-      title={`Stop forwarding port ${f.port}`}
+      title={`Stop forwarding port ${portsOf(f)}`}
       kind="danger"
       run={() =>
         ok(
@@ -129,7 +141,7 @@ function Forwards({ n }: { n: Network }) {
           locked={!n.nat_addresses?.length && "Give the network a NAT address first."}
           run={add}
         >
-          <Field label="Port" name="port" required hint={`On ${n.nat_addresses?.join(" and ")}`} />
+          <Field label="Port" name="port" required hint={`Or a range, as 8000-8009. On ${n.nat_addresses?.join(" and ")}`} />
           <Select label="Protocol" name="protocol" options={{ tcp: "TCP", udp: "UDP" }} />
           <Select
             label="Container"
@@ -137,7 +149,7 @@ function Forwards({ n }: { n: Network }) {
             required
             options={Object.fromEntries(n.leases?.map((l) => [l.ctid, l.name || l.ctid]) ?? [])}
           />
-          <Field label="Port in the container" name="target" hint="Empty: the same" />
+          <Field label="Port in the container" name="target" hint="Of a range the first. Empty: the same" />
         </Dialog>
       }
     >
@@ -148,10 +160,10 @@ function Forwards({ n }: { n: Network }) {
         empty="No port is forwarded."
         actions={useMay("admin") && remove}
         columns={{
-          Port: (f) => f.port,
+          Port: { by: (f) => f.port ?? 0, cell: portsOf },
           Protocol: (f) => f.protocol,
           Container: containerColumn((f) => f),
-          "Leads to": (f) => f.routes?.map((r) => r.target).join(", ") || "nothing: it has no address here",
+          "Leads to": (f) => f.routes?.map((r) => r.target + rangeEnd(f, f.target_port)).join(", ") || "nothing: it has no address here",
         }}
       />
     </Card>

@@ -14,6 +14,7 @@ export type Network = Schema["NetworkStatus"];
 export const problemsOf = (n: Network) => [
   ...Object.entries(n.problems ?? {}).map(([node, why]) => `${node}: ${why}`),
   ...(n.gateway_problem ? [n.gateway_problem] : []),
+  ...(n.dns_problem ? [n.dns_problem] : []),
 ];
 
 async function create(v: Values) {
@@ -29,11 +30,16 @@ async function create(v: Values) {
     mtu: parseNumber(v("mtu") || "0"),
     nat: !!v("nat"),
     nat_addresses: parseList(v("nat_addresses")),
+    ...(v("nat") && !v("dns") && { dns: false }),
+    ...(v("inbound") && { allow_inbound: true }),
     nodes: parseList(v("nodes")),
     allow_spoofing: !v("filter"),
   };
   go(`networks/${(await ok(api.POST("/v1/networks", { body: { name: v("name"), spec } }))).name}`);
 }
+
+export const dnsLabel = "DNS: containers find each other by name";
+export const inboundLabel = "Allow inbound: let in more than answers and forwarded ports";
 
 function DriverFields() {
   const v = useValues();
@@ -45,6 +51,8 @@ function DriverFields() {
       {v("nat") && (
         <Field label="NAT addresses" name="nat_addresses" hint="A spare address of the nodes' LAN. Forwarded ports need one" wide />
       )}
+      {v("nat") && <Check label={dnsLabel} name="dns" checked />}
+      {v("nat") && <Check label={inboundLabel} name="inbound" />}
     </>
   );
 }

@@ -49,6 +49,12 @@ vxlan: an overlay for nodes without a common layer 2. It uses UDP port 4789 betw
 			if err != nil {
 				return err
 			}
+			if n.GatewayNode != "" && n.DNS == nil {
+				a.Warn("network %s: its containers cannot find each other by name; 'network set %[1]s --dns yes' says why", n.Name)
+			}
+			if n.NAT && n.AllowInbound == nil {
+				a.Warn("network %s: it lets in all connections; after the upgrade, run 'network set %[1]s --allow-inbound no'", n.Name)
+			}
 			return networkChanged(a, &o, n, "created")
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -72,7 +78,21 @@ vxlan: an overlay for nodes without a common layer 2. It uses UDP port 4789 betw
 		def.AllowSpoofing = !on
 		return err
 	}}, "anti-spoofing", "drop what a container sends from a MAC or IP address that is not its own (default yes)")
+	serviceFlags(cmd, &def.DNS, &def.AllowInbound, " (default yes)", " (default no)")
 	return o.Command(cmd)
+}
+
+// serviceFlags adds --dns and --allow-inbound, whose values stay nil unless they are given.
+func serviceFlags(cmd *cobra.Command, dns, allowInbound **bool, dnsNote, inboundNote string) {
+	yesNo := func(to **bool) *app.Param {
+		return &app.Param{Kind: "yes|no", Parse: func(v string) error {
+			on, err := cli.ParseYesNo(v)
+			*to = &on
+			return err
+		}}
+	}
+	cmd.Flags().Var(yesNo(dns), "dns", "with a gateway node: it is the containers' name server, and answers for NAME.NETWORK.internal"+dnsNote)
+	cmd.Flags().Var(yesNo(allowInbound), "allow-inbound", "with NAT: let in new connections to the containers' own addresses, beside forwarded ports"+inboundNote)
 }
 
 // parseSubnets gives each gateway and range to the subnet that contains it.

@@ -2,6 +2,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -74,13 +75,22 @@ func networkRows(n cluster.NetworkStatus) app.Rows {
 	rows = append(rows, app.Rows{
 		{"bridge", n.Bridge}, {"vlan", app.Nonzero(uint64(n.VLAN), "")}, {"uplink", n.Uplink}, {"vni", app.Nonzero(uint64(n.VNI), "")}, {"mtu", app.Nonzero(uint64(n.MTU), "")},
 		{"gateway node", n.GatewayNode}, {"gateway problem", n.GatewayProblem}, {"witnesses", strings.Join(n.Role.Witnesses, " ")}, {"not replaced", n.Role.Pinned},
-		{"nat", app.YesNo(n.NAT)}, {"nat address", strings.Join(natAddresses(n.NetworkDef), " ")}, {"anti-spoofing", app.YesNo(!n.AllowSpoofing)}, {"nodes", strings.Join(n.Ready, " ")},
+		{"nat", app.YesNo(n.NAT)}, {"nat address", strings.Join(natAddresses(n.NetworkDef), " ")},
 	}...)
+	if n.NAT {
+		rows.Add("allow inbound", app.YesNo(!n.BlocksInbound()))
+	}
+	if n.ServesDNS() {
+		rows.Add("dns", "yes, for NAME."+n.Domain())
+	} else if n.GatewayNode != "" {
+		rows.Add("dns", "no")
+	}
+	rows = append(rows, app.Rows{{"dns problem", n.DNSProblem}, {"anti-spoofing", app.YesNo(!n.AllowSpoofing)}, {"nodes", strings.Join(n.Ready, " ")}}...)
 	for _, node := range slices.Sorted(maps.Keys(n.Problems)) {
 		rows.Add("not on "+node, n.Problems[node])
 	}
 	for _, f := range n.Forwards {
-		rows.Add("forward", fmt.Sprintf("%s to %s:%d", f.Label(), f.CTID, f.TargetPort))
+		rows.Add("forward", fmt.Sprintf("%s to %s:%s", f.Label(), f.CTID, f.TargetPorts()))
 	}
 	for _, l := range n.Leases {
 		who := app.Title(l.CTID, l.Name)
@@ -96,7 +106,7 @@ func natAddresses(def cluster.NetworkDef) []string {
 // networkChanged prints the result of create and set.
 func networkChanged(a *app.Invocation, o *app.Order, d cluster.NetworkStatus, what string) error {
 	a.WarnAll(app.Entries(d.Problems, "node %s does not have it: %s"))
-	warnUnconfirmed(a, d.Name, d.GatewayProblem)
+	warnUnconfirmed(a, d.Name, cmp.Or(d.GatewayProblem, d.DNSProblem))
 	return a.Result(o.Doc(d), "network %s was %s; %d of %d nodes have it", d.Name, what, len(d.Ready), len(d.Ready)+len(d.Problems))
 }
 
@@ -104,14 +114,19 @@ func networkSetCommand(a *app.Invocation) *cobra.Command {
 	var o app.Order
 	req := &vzpb.SetNetworkRequest{}
 	cmd := &cobra.Command{
-		Use:   "set NETWORK [--gateway-node NODE] [--nat-address IP|none] [--nodes NODE,...|all] [--anti-spoofing yes|no]",
-		Short: "change a network's gateway node, NAT address or nodes, or the default network's filter",
-		Long: `change a network's gateway node, NAT address or nodes, or the default network's filter. --gateway-node returns when the gateway has been
+		Use:   "set NETWORK [--gateway-node NODE] [--nat-address IP|none] [--nodes NODE,...|all] [--dns yes|no] [--allow-inbound yes|no] [--anti-spoofing yes|no]",
+		Short: "change a network's gateway, NAT or nodes, or the default network's filter",
+		Long: `change a network's gateway, NAT or nodes, or the default network's filter. --gateway-node returns when the gateway has been
 handed over. Connections through a NAT address go along; others through the NAT break, as do those of a NAT address that is given up.`,
 		Example: "  vzctl-cluster network set back --gateway-node n2\n  vzctl-cluster network set back --nat-address 192.0.2.50\n  vzctl-cluster network set default --anti-spoofing yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if req.GatewayNode == "" && len(req.Nodes) == 0 && req.AntiSpoofing == "" && len(req.NatAddresses) == 0 {
+			if req.GatewayNode == "" && len(req.Nodes) == 0 && req.AntiSpoofing == "" && len(req.NatAddresses) == 0 && req.Dns == nil && req.AllowInbound == nil {
 				return app.Hinted(cmd, "no parameter to set")
+			}
+			if req.Dns != nil || req.AllowInbound != nil {
+				if err := a.API().RequireFormat(cmd.Context(), cluster.Format6, "--dns and --allow-inbound"); err != nil {
+					return err
+				}
 			}
 			if slices.Equal(req.Nodes, []string{"all"}) {
 				req.Nodes, req.AllNodes = nil, true
@@ -120,6 +135,9 @@ handed over. Connections through a NAT address go along; others through the NAT 
 			n, err := client.SubmitRecord[cluster.NetworkStatus](cmd.Context(), a.API().Untimed(), vzpb.ClusterClient.SetNetwork, req) // a handover may have to wait for a lease
 			if err != nil {
 				return err
+			}
+			if req.GetDns() && n.Containers > 0 {
+				a.Warn("network %s: running containers get its name server at their next start", n.Name)
 			}
 			return networkChanged(a, &o, n, "changed")
 		},
@@ -133,6 +151,7 @@ handed over. Connections through a NAT address go along; others through the NAT 
 		req.AntiSpoofing = app.YesNo(on)
 		return err
 	}}, "anti-spoofing", "network default: drop what a container outside created networks sends from an address that is not its own")
+	serviceFlags(cmd, &req.Dns, &req.AllowInbound, "", "")
 	return o.Command(cmd)
 }
 

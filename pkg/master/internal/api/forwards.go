@@ -13,13 +13,16 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-func forwardOf(protocol string, port, target uint32) cluster.Forward {
-	return cluster.Forward{Protocol: cmp.Or(protocol, "tcp"), Port: int(port), TargetPort: int(cmp.Or(target, port))}
+func forwardOf(protocol string, port, last, target uint32) cluster.Forward {
+	if last == port {
+		last = 0
+	}
+	return cluster.Forward{Protocol: cmp.Or(protocol, "tcp"), Port: int(port), LastPort: int(last), TargetPort: int(cmp.Or(target, port))}
 }
 
 // AddForward implements the Cluster service.
 func (s *Server) AddForward(ctx context.Context, r *vzpb.AddForwardRequest) (*vzpb.ForwardResponse, error) {
-	f := forwardOf(r.Protocol, r.Port, r.TargetPort)
+	f := forwardOf(r.Protocol, r.Port, r.LastPort, r.TargetPort)
 	st, _, _, err := s.mutate(ctx, "AddForward", r, func(tx *store.Tx, _ time.Time) (string, error) {
 		return r.Network, networks.AddForward(tx, r.Network, r.Container, f)
 	})
@@ -38,7 +41,7 @@ func (s *Server) AddForward(ctx context.Context, r *vzpb.AddForwardRequest) (*vz
 // RemoveForward implements the Cluster service.
 func (s *Server) RemoveForward(ctx context.Context, r *vzpb.RemoveForwardRequest) (*vzpb.RemoveForwardResponse, error) {
 	_, _, _, err := s.mutate(ctx, "RemoveForward", r, func(tx *store.Tx, _ time.Time) (string, error) {
-		return r.Network, networks.RemoveForward(tx, r.Network, forwardOf(r.Protocol, r.Port, 0))
+		return r.Network, networks.RemoveForward(tx, r.Network, forwardOf(r.Protocol, r.Port, r.LastPort, 0))
 	})
 	if err != nil {
 		return nil, err

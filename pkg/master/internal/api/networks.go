@@ -50,7 +50,7 @@ func (s *Server) SetNetwork(ctx context.Context, r *vzpb.SetNetworkRequest) (*vz
 	case r.AntiSpoofing == "":
 	case r.AntiSpoofing != "yes" && r.AntiSpoofing != "no":
 		return nil, rpcerr.Invalid("anti-spoofing", r.AntiSpoofing, "neither yes nor no", "give one of them")
-	case r.Name != cluster.DefaultNetwork || r.GatewayNode != "" || len(r.Nodes) > 0 || r.AllNodes || len(r.NatAddresses) > 0:
+	case r.Name != cluster.DefaultNetwork || r.GatewayNode != "" || len(r.Nodes) > 0 || r.AllNodes || len(r.NatAddresses) > 0 || r.Dns != nil || r.AllowInbound != nil:
 		return nil, rpcerr.Invalid("anti-spoofing", r.AntiSpoofing, "a created network keeps what it was created with", "give it alone, for the network "+cluster.DefaultNetwork)
 	}
 	nats, err := parseNATAddresses(r.NatAddresses)
@@ -60,7 +60,7 @@ func (s *Server) SetNetwork(ctx context.Context, r *vzpb.SetNetworkRequest) (*vz
 	if r.Force && r.GatewayNode == "" {
 		return nil, rpcerr.Invalid("force", "yes", "it applies only with --gateway-node", "leave it out")
 	}
-	change := networks.Change{GatewayNode: r.GatewayNode, Nodes: r.Nodes, AllNodes: r.AllNodes, NATAddresses: nats, Force: r.Force}
+	change := networks.Change{GatewayNode: r.GatewayNode, Nodes: r.Nodes, AllNodes: r.AllNodes, NATAddresses: nats, Force: r.Force, DNS: r.Dns, AllowInbound: r.AllowInbound}
 	st := s.store.View()
 	before, exists := st.Networks().Get(r.Name)
 	var refusal error
@@ -82,7 +82,7 @@ func (s *Server) SetNetwork(ctx context.Context, r *vzpb.SetNetworkRequest) (*vz
 	if err != nil {
 		return nil, err
 	}
-	if r.GatewayNode != "" || nats != nil {
+	if r.GatewayNode != "" || nats != nil || r.Dns != nil || r.AllowInbound != nil {
 		from, _ := st.Nodes().Get(before.GatewayNode)
 		if err := s.awaitChange(ctx, r, from.State == cluster.NodeOnline && (replayed || r.GatewayNode != from.Name)); err != nil {
 			return nil, err

@@ -16,7 +16,7 @@ func PortsOf(st *store.State, c cluster.Container) cluster.Ports {
 	for def := range st.Networks().Where(func(d *cluster.NetworkDef) bool { return slices.ContainsFunc(d.Forwards, its) }) {
 		for _, f := range def.Forwards {
 			if its(f) {
-				all = append(all, cluster.Port{Network: def.Name, Protocol: f.Protocol, Port: f.Port, TargetPort: f.TargetPort})
+				all = append(all, cluster.Port{Network: def.Name, Protocol: f.Protocol, Port: f.Port, LastPort: f.LastPort, TargetPort: f.TargetPort})
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func (h *Hub) follow(ctx context.Context) error {
 		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) || !bytes.Equal(was, reserved) || !slices.Equal(asked, paths) {
 			h.Registry.pokeAll()
 		} else {
-			h.Registry.poke(rerouted(old, st, concerned(old, st)))
+			h.Registry.poke(renamed(old, st, rerouted(old, st, concerned(old, st))))
 		}
 		old = st
 		h.Registry.bump()

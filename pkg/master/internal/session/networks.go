@@ -28,6 +28,7 @@ func networksOf(st *store.State, node string) ([]byte, error) {
 	if all == nil {
 		return nil, nil
 	}
+	addZones(st, node, all)
 	return json.Marshal(all)
 }
 

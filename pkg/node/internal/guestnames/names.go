@@ -21,7 +21,30 @@ import (
 
 // Writer edits the files of guests.
 type Writer struct {
-	Nameservers []string // of containers that name none
+	Nameservers []string // of containers that name none, and get none from their networks
+	// Network returns a network of the host, or the zero value. It may be nil.
+	Network func(name string) cluster.NetworkDef
+}
+
+// FromNetworks returns the name servers and search domains that a container gets from its networks in place of its own.
+func (w Writer) FromNetworks(n cluster.Network) (servers, search []string) {
+	if w.Network == nil {
+		return nil, nil
+	}
+	for _, r := range n.Resolvers(w.Network) {
+		if servers = append(servers, r.Address.String()); len(n.Search) == 0 {
+			search = append(search, r.Domain)
+		}
+	}
+	return servers, search
+}
+
+// namesOf is the function of that name with what the container gets from its networks.
+func (w Writer) namesOf(c cluster.Container) names {
+	n := namesOf(c)
+	servers, search := w.FromNetworks(c.Spec.Net)
+	n.Nameserver, n.Search = slices.Concat(n.Nameserver, servers), slices.Concat(n.Search, search)
+	return n
 }
 
 // Differ tells whether two records give a guest different files.
@@ -61,7 +84,7 @@ func (w Writer) Write(dir string, c cluster.Container) error {
 		return err
 	}
 	defer root.Close()
-	n := namesOf(c)
+	n := w.namesOf(c)
 	files := map[string]string{
 		"etc/hostname":    n.Hostname + "\n",
 		"etc/hosts":       editHosts(localHosts, names{}, n),
@@ -82,9 +105,9 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 	defer root.Close()
 	var old names
 	if text, _ := readRooted(root, namesFile); json.Unmarshal([]byte(text), &old) != nil {
-		old = namesOf(before)
+		old = w.namesOf(before)
 	}
-	n, files := namesOf(c), map[string]string{}
+	n, files := w.namesOf(c), map[string]string{}
 	if n.Hostname != old.Hostname {
 		files["etc/hostname"] = n.Hostname + "\n"
 	}

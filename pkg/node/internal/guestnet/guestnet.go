@@ -13,9 +13,9 @@ type Plan struct {
 	Links   []Link   // only those with addresses or DHCP: the others are the guest's business
 	Servers []string // empty: the name servers are the guest's business
 	Search  []string
-	// Inherited: Servers are the node's. The guest may replace them.
-	Inherited bool
-	Systemd   bool // init is systemd, and /run is there already
+	// Inherited: Servers are the node's or a network's. The guest may replace them. InheritedSearch says the same of Search.
+	Inherited, InheritedSearch bool
+	Systemd                    bool // init is systemd, and /run is there already
 }
 
 // Link is an interface in the guest.

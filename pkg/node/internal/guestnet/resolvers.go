@@ -94,7 +94,7 @@ func (resolverFile) configure(f *files, p Plan) error {
 	if !p.Inherited || servers == nil {
 		head = serverLines(lacking(p.Servers, servers))
 	}
-	if missing := lacking(p.Search, search); missing != nil { // the last such line counts
+	if missing := lacking(p.Search, search); missing != nil && (!p.InheritedSearch || servers == nil) { // the last such line counts
 		if text != "" && !strings.HasSuffix(text, "\n") {
 			text += "\n"
 		}

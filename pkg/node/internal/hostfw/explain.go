@@ -20,6 +20,8 @@ func explain(t firewall.HostTable, p Path, what string) string {
 		what += " on bridge " + p.Device.Name
 	case Tunnel:
 		what = "VXLAN between the nodes"
+	case DNS:
+		what = "DNS on " + p.Device.Name
 	default:
 		what += " routed for " + p.Device.Name
 	}
@@ -62,6 +64,14 @@ func matchesOf(t firewall.HostTable, p Path) []match {
 		return nil
 	case p.Kind == Bridged:
 		return []match{{forward, fmt.Sprintf("-i %s -o %[1]s", device), fmt.Sprintf("iifname %q oifname %[1]q", device)}}
+	case p.Kind == DNS:
+		var all []match
+		for _, protocol := range []string{"udp", "tcp"} {
+			all = append(all,
+				match{unix.NF_INET_LOCAL_IN, fmt.Sprintf("-i %s -p %s --dport %d", device, protocol, dnsPort), fmt.Sprintf("iifname %q %s dport %d", device, protocol, dnsPort)},
+				match{unix.NF_INET_LOCAL_OUT, fmt.Sprintf("-o %s -p %s --sport %d", device, protocol, dnsPort), fmt.Sprintf("oifname %q %s sport %d", device, protocol, dnsPort)})
+		}
+		return all
 	case p.Kind != Tunnel:
 		return []match{{forward, "-i " + device, fmt.Sprintf("iifname %q", device)}, {forward, "-o " + device, fmt.Sprintf("oifname %q", device)}}
 	}

@@ -28,13 +28,14 @@ const (
 	Inward                // routed from Uplink to Device
 	Forwarded             // likewise, after destination NAT
 	Tunnel                // VXLAN between the host and its peers, on Uplink
+	DNS                   // from a container on Device to the host's name server
 )
 
 // Path is traffic that containers need.
 type Path struct {
 	Kind           Kind
 	Device, Uplink Device
-	Near           netip.Addr   // a container's address; for a Tunnel the host's
+	Near           netip.Addr   // a container's address; for a Tunnel and DNS the host's
 	Far            []netip.Addr // those that it talks to
 	// From, if it is valid, stands for a Tunnel's peers, of which Far is a sample.
 	From netip.Prefix

@@ -19,6 +19,8 @@ import (
 // vxlanPort is that of RFC 7348.
 const vxlanPort = 4789
 
+const dnsPort = 53
+
 // portPrefixes begin the names of the bridge ports of containers, and of those that hold their frames during a migration.
 var portPrefixes = []string{"vz", "vh"}
 
@@ -84,6 +86,11 @@ func wanted(paths []Path, ipv6 bool) map[string][]string {
 			for _, peer := range p.peers() {
 				add("INPUT", "-s %s -p udp -m udp --dport %d", peer, vxlanPort)
 				add("OUTPUT", "-d %s -p udp -m udp --dport %d", peer, vxlanPort)
+			}
+		case p.Kind == DNS:
+			for _, protocol := range []string{"udp", "tcp"} {
+				add("INPUT", "-i %s -p %s -m %[2]s --dport %d", p.Device.Name, protocol, dnsPort)
+				add("OUTPUT", "-o %s -p %s -m %[2]s --sport %d", p.Device.Name, protocol, dnsPort)
 			}
 		case p.Kind != Bridged:
 			add("FORWARD", "-i %s", p.Device.Name)

@@ -188,7 +188,12 @@ func picksUp() bool {
 func (r *replica) exchange(p Path, farIP netip.Addr, protocol byte) (bool, error) {
 	r.port = max(r.port+1, 32768)
 	if p.Kind == Tunnel {
-		return r.tunnel(r.devices[p.Uplink.Name], p.Near, farIP)
+		d := r.devices[p.Uplink.Name]
+		return r.local(d, d.wire, netip.AddrPortFrom(p.Near, vxlanPort), netip.AddrPortFrom(farIP, vxlanPort)) // neither datagram is an answer to the other
+	}
+	if p.Kind == DNS {
+		d := r.devices[p.Device.Name]
+		return r.local(d, d.container, netip.AddrPortFrom(p.Near, dnsPort), netip.AddrPortFrom(farIP, r.port))
 	}
 	inner, outer, via := r.devices[p.Device.Name], r.devices[cmp.Or(p.Uplink.Name, p.Device.Name)], hostMAC
 	if err := cmp.Or(inner.know(p.Near, containerMAC), outer.know(farIP, wireMAC)); err != nil {
@@ -222,14 +227,19 @@ func (r *replica) translate() (err error) {
 	return err
 }
 
-// tunnel sends a datagram each way between the host and a peer. With VXLAN neither is an answer to the other.
-func (r *replica) tunnel(uplink *standIn, own, peer netip.Addr) (bool, error) {
-	if err := cmp.Or(netlink.AddrReplace(uplink.Link, &netlink.Addr{IPNet: hostNet(own), Flags: unix.IFA_F_NODAD}), uplink.know(peer, wireMAC)); err != nil {
+// local sends a datagram from a peer at one end of a device to a port of the host, and one back to a port of the peer.
+func (r *replica) local(uplink *standIn, at end, listen, back netip.AddrPort) (bool, error) {
+	own, peer := listen.Addr(), back.Addr()
+	if err := cmp.Or(netlink.AddrReplace(uplink.Link, &netlink.Addr{IPNet: hostNet(own), Flags: unix.IFA_F_NODAD}), uplink.know(peer, at.mac)); err != nil {
 		return false, err
 	}
-	family, address := unix.AF_INET, func(ip netip.Addr) unix.Sockaddr { return &unix.SockaddrInet4{Addr: ip.As4(), Port: vxlanPort} }
+	family, address := unix.AF_INET, func(a netip.AddrPort) unix.Sockaddr {
+		return &unix.SockaddrInet4{Addr: a.Addr().As4(), Port: int(a.Port())}
+	}
 	if own.Is6() {
-		family, address = unix.AF_INET6, func(ip netip.Addr) unix.Sockaddr { return &unix.SockaddrInet6{Addr: ip.As16(), Port: vxlanPort} }
+		family, address = unix.AF_INET6, func(a netip.AddrPort) unix.Sockaddr {
+			return &unix.SockaddrInet6{Addr: a.Addr().As16(), Port: int(a.Port())}
+		}
 		// The kernel adds the local route of an IPv6 address a moment later.
 		local := &netlink.Route{LinkIndex: uplink.Attrs().Index, Dst: hostNet(own), Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}
 		if err := netlink.RouteReplace(local); err != nil {
@@ -241,11 +251,11 @@ func (r *replica) tunnel(uplink *standIn, own, peer netip.Addr) (bool, error) {
 		return false, err
 	}
 	defer unix.Close(fd)
-	if err := cmp.Or(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_FREEBIND, 1), unix.Bind(fd, address(own))); err != nil {
+	if err := cmp.Or(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_FREEBIND, 1), unix.Bind(fd, address(listen))); err != nil {
 		return false, err
 	}
-	return uplink.wire.send(unix.IPPROTO_UDP, hostMAC, netip.AddrPortFrom(peer, r.port), netip.AddrPortFrom(own, vxlanPort), r.mark()) && end{fd: fd}.received(r.mark()) &&
-		unix.Sendto(fd, r.mark(), 0, address(peer)) == nil && uplink.wire.received(r.mark()), nil
+	return at.send(unix.IPPROTO_UDP, hostMAC, netip.AddrPortFrom(peer, r.port), listen, r.mark()) && end{fd: fd}.received(r.mark()) &&
+		unix.Sendto(fd, r.mark(), 0, address(back)) == nil && at.received(r.mark()), nil
 }
 
 func (r *replica) mark() []byte { return fmt.Appendf(nil, "vzcluster %06d", r.port) }

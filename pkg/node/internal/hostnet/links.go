@@ -10,12 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -32,6 +34,17 @@ func NewLinks(cfg hostconfig.Config) *Links {
 	h := &Links{cfg: cfg}
 	h.networks.Bridge, h.networks.Gateway, h.networks.Firewall = cfg.Bridge, cfg.Gateway, cfg.Firewall
 	return h
+}
+
+// Names returns the writer of the guests' name files.
+func (h *Links) Names() guestnames.Writer {
+	return guestnames.Writer{Nameservers: h.cfg.Nameservers, Network: func(name string) cluster.NetworkDef {
+		all, _ := h.networks.Defined()
+		if i := slices.IndexFunc(all, func(n cluster.NodeNetwork) bool { return n.Name == name }); i >= 0 {
+			return all[i].NetworkDef
+		}
+		return cluster.NetworkDef{}
+	}}
 }
 
 // File records the interfaces of a running container.

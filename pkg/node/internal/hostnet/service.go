@@ -5,15 +5,22 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/dnsmasq"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -25,12 +32,14 @@ type Service struct {
 	copies   *copies.Store
 	networks *network.Host
 	gateways network.Gateways
+	names    *dnsmasq.Servers
 	reserved reservation
 }
 
 // NewService changes nothing on the host.
 func NewService(links *Links, copies *copies.Store) *Service {
-	return &Service{cfg: links.cfg, links: links, copies: copies, networks: &links.networks}
+	return &Service{cfg: links.cfg, links: links, copies: copies, networks: &links.networks,
+		names: dnsmasq.New(filepath.Join(links.cfg.RunDir, "dns"), links.cfg.Nameservers)}
 }
 
 func networksFile(c hostconfig.Config) string {
@@ -61,6 +70,10 @@ func (s *Service) SyncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {
 	reserved, err := s.recallReserved()
 	errs = append(errs, err)
 	status, err := s.networks.Sync(underlay)
+	if problems := s.names.Problems(); len(problems) > 0 {
+		maps.Copy(problems, status.Host.NoDNS)
+		status.Host.NoDNS = problems
+	}
 	protected, failure := s.protectAll()
 	status.AntiSpoofing, errs = reserved.AntiSpoofing && protected, append(errs, failure)
 	if slices.ContainsFunc(networks, func(n cluster.NodeNetwork) bool { return n.Driver == cluster.DriverRouted }) {
@@ -90,14 +103,41 @@ func (s *Service) ProbeAddresses(ctx context.Context, p cluster.AddressProbe) (m
 }
 
 // WatchNetworks implements [node.NetworkWatcher].
-func (s *Service) WatchNetworks(ctx context.Context, changed func()) { s.networks.Watch(ctx, changed) }
+func (s *Service) WatchNetworks(ctx context.Context, changed func()) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.names.Keep(ctx, changed) })
+	s.networks.Watch(ctx, changed)
+}
 
 // CheckGateway implements [node.GatewayHost].
 func (s *Service) CheckGateway(n cluster.NetworkDef) error { return network.CheckGateway(n) }
 
 // ServeGateway implements [node.GatewayHost].
 func (s *Service) ServeGateway(n cluster.NodeNetwork, until time.Duration, connections [][]byte) (lost, err error) {
-	return s.gateways.Serve(s.networks, n, until, connections)
+	if n.ServesDNS() && !hasGatewayAddress(n.NetworkDef) {
+		// It stays silent until dnsmasq listens: a resolver repeats a query that is lost, but not one that is refused.
+		if lost, err = s.gateways.Serve(s.networks, n, 0, connections); err != nil {
+			return lost, err
+		}
+		s.names.Serve(n)
+		_, err = s.gateways.Serve(s.networks, n, until, nil)
+		return lost, err
+	}
+	if lost, err = s.gateways.Serve(s.networks, n, until, connections); err == nil {
+		s.names.Serve(n)
+	}
+	return lost, err
+}
+
+// hasGatewayAddress tells whether the host has been set up as the network's gateway.
+func hasGatewayAddress(n cluster.NetworkDef) bool {
+	br, err := netlink.LinkByName(fmt.Sprint(cluster.NetworkBridgePrefix, n.ID))
+	if err != nil {
+		return false
+	}
+	all, err := netlink.AddrList(br, netlink.FAMILY_ALL)
+	return err != nil || slices.ContainsFunc(all, func(a netlink.Addr) bool { return a.Scope == unix.RT_SCOPE_UNIVERSE }) // in doubt it is not silenced
 }
 
 // RenewGateway implements [node.GatewayHost].
@@ -107,6 +147,7 @@ func (s *Service) RenewGateway(id uint64, until time.Duration) error {
 
 // ResignGateway implements [node.GatewayHost].
 func (s *Service) ResignGateway(n cluster.NetworkDef) ([][]byte, error) {
+	defer s.names.Stop(n.ID) // when the gateway is silent
 	return s.gateways.Resign(s.networks, n)
 }
 

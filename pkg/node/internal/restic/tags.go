@@ -15,7 +15,7 @@ import (
 
 const (
 	tagTime = "20060102T150405.000Z"
-	tagPort = "%s %s %d %d"
+	tagPort = "%s %s %s %d"
 )
 
 // tagsOf describes the backup that c's task makes.
@@ -41,7 +41,7 @@ func tagsOf(c cluster.Container) (tags []string) {
 	if ports := c.Task.Ports; ports != nil {
 		add("ports", strconv.Itoa(len(*ports)))
 		for _, p := range *ports {
-			add("port", fmt.Sprintf(tagPort, p.Network, p.Protocol, p.Port, p.TargetPort))
+			add("port", fmt.Sprintf(tagPort, p.Network, p.Protocol, p.To(c).Ports(), p.TargetPort))
 		}
 	}
 	b := c.Backups
@@ -103,7 +103,12 @@ func portsIn(tags url.Values) *cluster.Ports {
 	all := cluster.Ports{}
 	for _, text := range tags["port"] {
 		var p cluster.Port
-		if _, err := fmt.Sscanf(text, tagPort, &p.Network, &p.Protocol, &p.Port, &p.TargetPort); err == nil && p.Validate() == nil {
+		var ports string
+		_, err := fmt.Sscanf(text, tagPort, &p.Network, &p.Protocol, &ports, &p.TargetPort)
+		if err == nil {
+			p.Port, p.LastPort, err = cluster.ParsePorts(ports)
+		}
+		if err == nil && p.Validate() == nil {
 			all = append(all, p)
 		}
 	}

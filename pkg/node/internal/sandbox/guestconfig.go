@@ -29,6 +29,9 @@ func (r guestConfig) attach(_ context.Context, b *Box) error {
 	if b.Mode != Boot {
 		return nil
 	}
+	if err := r.names.Update(r.MountPoint(b.CTID), b.Container, b.Container); err != nil { // a network's --dns may have changed
+		r.log.Warn("the guest may have outdated name servers", "ctid", b.CTID, "err", err)
+	}
 	if _, err := guestnet.Configure(b.rootInside(), b.IDBase, r.plan(b)); err != nil { // a full disk must not keep it from starting
 		r.log.Warn("the guest's network managers may take its addresses away", "ctid", b.CTID, "err", err)
 	}
@@ -76,11 +79,16 @@ func (r guestConfig) plan(b *Box) guestnet.Plan {
 			p.Links = append(p.Links, l)
 		}
 	}
-	if len(p.Servers) == 0 && len(n.Addresses) > 0 && !n.UsesDHCP() {
+	if servers, search := r.names.FromNetworks(n); servers != nil {
+		p.Servers, p.Search, p.Inherited, p.InheritedSearch = servers, append(search, n.Search...), true, search != nil
+	} else if len(p.Servers) == 0 && len(n.Addresses) > 0 && !n.UsesDHCP() {
 		p.Servers, p.Inherited = r.cfg.Nameservers, true
 	}
 	return p
 }
+
+// Names is the writer of the guests' name files.
+func (h *Host) Names() guestnames.Writer { return h.names }
 
 // Rename gives a container that was resumed from saved memory the names that it has got since; then is its spec of that time.
 func (h *Host) Rename(ctx context.Context, c cluster.Container, then cluster.Spec) error {

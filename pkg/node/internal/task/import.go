@@ -125,7 +125,7 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 	if root == "" {
 		return nil
 	}
-	return guestnames.Writer{Nameservers: t.cfg.Nameservers}.Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c)
+	return t.boxes.Names().Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c)
 }
 
 // fillTarget is a volume that is about to be written.

@@ -103,7 +103,7 @@ func (p *pass) advance() (why string) {
 		}
 	}
 	if why = p.mustLeave(holder, known); why != "" {
-		if to := Successor(p.st, *def); to != "" {
+		if to := cmp.Or(Successor(p.st, *def), Successor(p.st, withoutDNS(*def))); to != "" {
 			newEpoch(p.st, def, to)
 			return why
 		}

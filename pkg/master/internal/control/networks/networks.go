@@ -53,7 +53,11 @@ func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
 	if err := cmp.Or(def.Validate(), CheckNATAddresses(tx.State(), def, nil)); err != nil {
 		return err
 	}
+	if err := checkServices(tx.State(), cluster.NetworkDef{}, def); err != nil {
+		return err
+	}
 	if to := def.GatewayNode; to != "" {
+		chooseServices(tx.State(), &def)
 		def.GatewayNode = ""
 		if err := moveGateway(tx, &def, to, false); err != nil {
 			return err
@@ -139,11 +143,13 @@ type Change struct {
 	NATAddresses []netip.Addr
 	// Force: the present gateway is down, although it cannot be fenced.
 	Force bool
+
+	DNS, AllowInbound *bool
 }
 
 // Apply returns def with the new values, unchecked.
 func (c Change) Apply(def cluster.NetworkDef) cluster.NetworkDef {
-	def.GatewayNode = cmp.Or(c.GatewayNode, def.GatewayNode)
+	def.GatewayNode, def.DNS, def.AllowInbound = cmp.Or(c.GatewayNode, def.GatewayNode), cmp.Or(c.DNS, def.DNS), cmp.Or(c.AllowInbound, def.AllowInbound)
 	if c.AllNodes {
 		def.Nodes = nil
 	} else if len(c.Nodes) > 0 {
@@ -188,7 +194,7 @@ func Set(tx *store.Tx, name string, c Change) error {
 	was := def
 	def = c.Apply(def)
 	if err := cmp.Or(def.Validate(), checkNodes(tx, cluster.NetworkDef{Nodes: c.Nodes, GatewayNode: c.GatewayNode}),
-		CheckNATAddresses(tx.State(), def, was.NATAddresses)); err != nil {
+		CheckNATAddresses(tx.State(), def, was.NATAddresses), checkServices(tx.State(), was, def)); err != nil {
 		return err
 	}
 	routed := record.Forwards(tx.State(), was)

@@ -24,12 +24,17 @@ func Unfit(def cluster.NetworkDef, n cluster.Node) string {
 		return "its agent is ending"
 	case len(n.Info.Net.Networks) == 0 && def.GatewayNode != "" || len(def.NATAddresses) > 0 && !fenced(n):
 		return "its agent is too old"
+	case def.GatewayNode != "" && def.ServesDNS() && n.Info.CannotServeDNS(def.Name) != "":
+		return cmp.Or(broken(def, n), "it would not answer for names: "+n.Info.CannotServeDNS(def.Name))
 	}
 	return broken(def, n)
 }
 
 // broken is what a node has reported against its being the gateway.
 func broken(def cluster.NetworkDef, n cluster.Node) string {
+	if def.GatewayNode != "" && hasNewRules(def) && !current(n) {
+		return "its agent is too old for --allow-inbound no, or for ranges of ports"
+	}
 	net := n.Info.Net
 	return cmp.Or(net.Problems[def.Name], net.Gateways.Unfit[def.Name], net.Host.Blocked[def.Name], net.Host.NoRouting[def.Name])
 }
@@ -48,7 +53,7 @@ func Candidates(st *store.State, def cluster.NetworkDef) []cluster.Node {
 		}
 	}
 	rank := func(n cluster.Node) []int {
-		return []int{count(!fenced(n)), count(n.Cordoned), count(doomed[n.Name]), load[n.Name]}
+		return []int{count(!fenced(n)), count(n.Cordoned), count(def.GatewayNode == "" && n.Info.CannotServeDNS(def.Name) != ""), count(doomed[n.Name]), load[n.Name]}
 	}
 	all := slices.Collect(st.Nodes().Where(func(n *cluster.Node) bool { return Unfit(def, *n) == "" }))
 	slices.SortFunc(all, func(a, b cluster.Node) int {
@@ -103,7 +108,7 @@ func witnessesOf(st *store.State, def cluster.NetworkDef) (witnesses []string, p
 	var others []cluster.Node
 	replaceable := false
 	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return n.Name != holder.Name && def.On(n.Name) }) {
-		replaceable = replaceable || Unfit(def, n) == ""
+		replaceable = replaceable || Unfit(withoutDNS(def), n) == ""
 		if fenced(n) && inService(n) && n.Info.Net.Gateways.Leaving == "" {
 			others = append(others, n)
 		}

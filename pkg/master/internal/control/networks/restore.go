@@ -28,7 +28,7 @@ func RestorePorts(tx *store.Tx, c cluster.Container, ports []cluster.Port, withh
 			}
 			why = rpcerr.Message(err)
 		}
-		lost = append(lost, fmt.Sprintf("'network forward add %s %d %s:%d --protocol %s' (%s)", p.Network, p.Port, c.CTID, p.TargetPort, p.Protocol, why))
+		lost = append(lost, fmt.Sprintf("'network forward add %s %s %s:%d --protocol %s' (%s)", p.Network, p.To(c).Ports(), c.CTID, p.TargetPort, p.Protocol, why))
 	}
 	if len(back) > 0 {
 		notes = append(notes, "these ports are forwarded again, as the backup says: "+record.Some(back, ", "))

@@ -17,7 +17,7 @@ func Status(st *store.State, named string) []cluster.NetworkStatus {
 	for def := range st.Networks().All() {
 		at[def.Name] = len(all)
 		def.Forwards = record.LiveForwards(st, def)
-		all = append(all, cluster.NetworkStatus{NetworkDef: def, GatewayProblem: GatewayProblem(st, def)})
+		all = append(all, cluster.NetworkStatus{NetworkDef: def, GatewayProblem: GatewayProblem(st, def), DNSProblem: dnsProblem(st, def)})
 	}
 	for i := range all {
 		all[i].Ready, all[i].Problems = []string{}, map[string]string{}
