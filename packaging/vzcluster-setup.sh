@@ -336,6 +336,8 @@ move_containers() {
 	fi
 	create_network --anti-spoofing no
 	trap - EXIT
+	# The containers keep their name servers and their clients. Before store format 6 there is nothing to turn off.
+	[[ $(ctl -j network show "${opt[network]}") != *'"allow_inbound"'* ]] || ctl network set "${opt[network]}" --dns no --allow-inbound yes
 	while read -r ctid rest; do
 		[[ -z $ctid ]] || ctl set "$ctid" --network "${opt[network]}" </dev/null || failed+=" $ctid"
 	done <<<"$list"

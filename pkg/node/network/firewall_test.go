@@ -21,7 +21,7 @@ func shell(t *testing.T, script string) string {
 }
 
 // firewalled makes a host with br_netfilter, a routed network and an overlay with NAT. Each call of the result is a new agent's first report.
-func firewalled(t *testing.T) func(FirewallMode) cluster.HostNet {
+func firewalled(t *testing.T, changes ...func(overlay *cluster.NodeNetwork)) func(FirewallMode) cluster.HostNet {
 	c, _ := bridged(t)
 	shell(t, "sysctl -w net.bridge.bridge-nf-call-iptables=1 net.bridge.bridge-nf-call-ip6tables=1; ip link set lo up")
 	subnets := func(n int) []cluster.Subnet {
@@ -32,6 +32,9 @@ func firewalled(t *testing.T) func(FirewallMode) cluster.HostNet {
 		{NetworkDef: cluster.NetworkDef{Name: "back", ID: 2, Driver: cluster.DriverVXLAN, VNI: 2, MTU: 1400, Subnets: subnets(50), NAT: true, GatewayNode: "n2",
 			NATAddresses: []netip.Addr{netip.MustParseAddr("10.79.0.50")}},
 			Peers: []netip.Addr{netip.MustParseAddr("10.79.0.2"), netip.MustParseAddr("10.79.0.3")}},
+	}
+	for _, change := range changes {
+		change(&networks[1])
 	}
 	return func(mode FirewallMode) cluster.HostNet {
 		t.Helper()
@@ -47,7 +50,7 @@ func firewalled(t *testing.T) func(FirewallMode) cluster.HostNet {
 
 func wantPassing(t *testing.T, h cluster.HostNet) {
 	t.Helper()
-	if len(h.Unusable)+len(h.Blocked)+len(h.NoRouting) > 0 {
+	if len(h.Unusable)+len(h.Blocked)+len(h.NoRouting)+len(h.NoDNS) > 0 {
 		t.Fatalf("%+v", h)
 	}
 }
@@ -97,6 +100,27 @@ func TestFirewallIsOpenedForContainersOnly(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFirewallAndNames(t *testing.T) {
+	report := firewalled(t, func(n *cluster.NodeNetwork) {
+		n.DNS = new(true)
+		n.Subnets[0].Gateway, n.Subnets[1].Gateway = netip.MustParseAddr("10.50.0.254"), netip.MustParseAddr("fd50::1")
+	})
+	shell(t, "for t in iptables-nft ip6tables-nft; do $t -P INPUT DROP; $t -P OUTPUT DROP; done")
+	if h := report(FirewallCheck); h.NoDNS["back"] == "" {
+		t.Errorf("before it is opened: %+v", h)
+	}
+	wantPassing(t, report(FirewallOpen))
+	opened := shell(t, "nft -a list ruleset")
+	if report(FirewallOpen); shell(t, "nft -a list ruleset") != opened {
+		t.Error("a second agent has changed the rules")
+	}
+	shell(t, "nft 'table inet admin { chain input { type filter hook input priority 0; policy drop; udp dport 4789 accept; }; }'")
+	if h := report(FirewallOpen); h.NoDNS["back"] == "" || len(h.Problems()) > 0 {
+		t.Errorf("only the names are cut off: %+v", h)
+	}
+	followRemedies(t, func() cluster.HostNet { return report(FirewallOpen) })
 }
 
 func TestAdministratorsRulesDecideFirst(t *testing.T) {

@@ -81,6 +81,8 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 		chain("raw", "{ type filter hook prerouting priority -301; }") // see [gate.onBridge]
 		rule("raw", "iifname %q meta mark %d meta mark set 0 accept", bridge, markRouted)
 		chain("prerouting", "{ type nat hook prerouting priority -101; }")
+		// br_netfilter shows the frames of networks for which the host does not route. Translated here, they would be lost.
+		rule("prerouting", `iifname "%s*" fib saddr . iif oif missing accept`, bridgePrefix)
 		chain("output", "{ type nat hook output priority -101; }")
 		chain("forward", "{ type filter hook forward priority 0; }")
 		// It would leave untranslated.
@@ -90,7 +92,7 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 		rule("raw", "iifname %q %s daddr %s notrack", bridge, familyOf(nat), nat)
 		rule("prerouting", "%s daddr %s jump ports", familyOf(nat), nat)
 		rule("output", "%s daddr %s jump ports", familyOf(nat), nat)
-		rule("forward", "%s daddr %s drop", familyOf(nat), nat)
+		rule("forward", "%s daddr %s oifname %q drop", familyOf(nat), nat, bridge)
 	}
 	for _, f := range n.Routes {
 		rule("ports", "%s daddr %s meta l4proto %d th dport %s dnat %[1]s to %[5]s", familyOf(f.Listen.Addr()), f.Listen.Addr(), protocolOf(f), forwardOf(f).Ports(), targetOf(f))
