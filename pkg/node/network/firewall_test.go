@@ -112,8 +112,8 @@ func TestFirewallAndNames(t *testing.T) {
 		t.Errorf("before it is opened: %+v", h)
 	}
 	wantPassing(t, report(FirewallOpen))
-	opened := shell(t, "nft -a list ruleset")
-	if report(FirewallOpen); shell(t, "nft -a list ruleset") != opened {
+	opened := shell(t, "nft --handle --stateless list ruleset")
+	if report(FirewallOpen); shell(t, "nft --handle --stateless list ruleset") != opened {
 		t.Error("a second agent has changed the rules")
 	}
 	shell(t, "nft 'table inet admin { chain input { type filter hook input priority 0; policy drop; udp dport 4789 accept; }; }'")

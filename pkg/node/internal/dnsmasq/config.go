@@ -66,6 +66,11 @@ func (c config) write(dir string) error {
 			return err
 		}
 	}
+	for d := dir; d != filepath.Dir(d); d = filepath.Dir(d) {
+		if fi, err := os.Stat(d); err == nil && fi.Mode()&0o001 == 0 { // it would start, and know no name
+			return fmt.Errorf("dnsmasq could not read its files; run: chmod o+x %s", d)
+		}
+	}
 	for path, text := range c.files {
 		if err := cmp.Or(os.WriteFile(path+".new", []byte(text), 0o644), os.Chmod(path+".new", 0o644)); err != nil {
 			return err

@@ -22,7 +22,7 @@ func TestWithoutTheProgram(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	s, n := New(t.TempDir(), nil), cluster.NodeNetwork{Name: "back", ID: 1, DNS: new(true)}
 	s.Serve(n)
-	if p := s.Problems(); !strings.Contains(p[cluster.AnyNetwork], "install dnsmasq-base") || !strings.Contains(p["back"], "start dnsmasq") {
+	if p := s.Problems(); !strings.Contains(p[cluster.AnyNetwork], "install dnsmasq-base") || p["back"] == "" {
 		t.Errorf("%q", p)
 	}
 	s.Stop(n.ID)

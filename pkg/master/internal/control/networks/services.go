@@ -75,12 +75,12 @@ func checkServices(st *store.State, was, def cluster.NetworkDef) error {
 	}
 	var users []string
 	for c := range st.Containers().Where(uses(def.Name)) {
-		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning) && c.Spec.Net.Resolvers(find) != nil {
+		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning || c.Suspended.ID != 0) && c.Spec.Net.Resolvers(find) != nil {
 			users = append(users, record.Label(c))
 		}
 	}
 	if users != nil {
-		return rpcerr.Refuse("network %s: its gateway is the name server of running containers: %s; stop them, or give them a --nameserver first", def.Name, record.Some(users, ", "))
+		return rpcerr.Refuse("network %s: its gateway is the name server of running or suspended containers: %s; stop them, or give them a --nameserver first", def.Name, record.Some(users, ", "))
 	}
 	return nil
 }
