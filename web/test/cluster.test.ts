@@ -86,6 +86,19 @@ await step("a port is forwarded, and the network is changed", async () => {
   await sees("No port is forwarded");
   await order("Change", heading, { "NAT addresses": "10.77.0.201" }, "Save");
   await sees("10.77.0.201", card("Details"));
+  await sees("NAME.back.internal", card("Details"));
+  await sees("answers and forwarded ports", card("Details"));
+  await order("Change", heading, { "Allow inbound": true }, "Save");
+  await sees("all connections", card("Details"));
+  await order(
+    "Forward a port",
+    card("Forwarded ports"),
+    { Port: "8000-8009", Container: "front", "Port in the container": "90" },
+    "Forward",
+  );
+  await row(/8000-8009 tcp front 10\.50\.0\.100:90-99/).waitFor();
+  await order("Remove", row("8000-8009"));
+  await sees("No port is forwarded");
 });
 
 await step("a user's role is changed, a token is revoked and the user is removed", async () => {
