@@ -17,7 +17,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -36,15 +35,13 @@ func NewLinks(cfg hostconfig.Config) *Links {
 	return h
 }
 
-// Names returns the writer of the guests' name files.
-func (h *Links) Names() guestnames.Writer {
-	return guestnames.Writer{Nameservers: h.cfg.Nameservers, Network: func(name string) cluster.NetworkDef {
-		all, _ := h.networks.Defined()
-		if i := slices.IndexFunc(all, func(n cluster.NodeNetwork) bool { return n.Name == name }); i >= 0 {
-			return all[i].NetworkDef
-		}
-		return cluster.NetworkDef{}
-	}}
+// Network returns one of the host's networks, or the zero value.
+func (h *Links) Network(name string) cluster.NetworkDef {
+	all, _ := h.networks.Defined()
+	if i := slices.IndexFunc(all, func(n cluster.NodeNetwork) bool { return n.Name == name }); i >= 0 {
+		return all[i].NetworkDef
+	}
+	return cluster.NetworkDef{}
 }
 
 // File records the interfaces of a running container.

@@ -60,7 +60,7 @@ type Host struct {
 
 // New makes the directories that running containers need. It starts nothing: see [Host.Run].
 func New(cfg hostconfig.Config, copies *copies.Store, net *hostnet.Links, consoles *console.Client) (h *Host, err error) {
-	h = &Host{cfg: cfg, log: cfg.Log, copies: copies, net: net, consoles: consoles, names: net.Names(),
+	h = &Host{cfg: cfg, log: cfg.Log, copies: copies, net: net, consoles: consoles, names: guestnames.Writer{Nameservers: cfg.Nameservers, Network: net.Network},
 		launcher: launch.New(cfg.Log), watch: newWatcher(), sessions: map[string]int{}}
 	h.resources = newResources(h)
 	if err := rlimit.Lift(); err != nil {
