@@ -204,7 +204,7 @@ suites:
     load: waits
     packages: [./e2e/network]
     needs: [failpoints]
-    guards: [pkg/node/network, pkg/node/internal/hostnet, pkg/master/internal/control/networks]
+    guards: [pkg/node/network, pkg/node/internal/hostnet, pkg/node/internal/dnsmasq, pkg/master/internal/control/networks]
   - name: maintenance-core
     groups: [test]
     minutes: 1.2

@@ -91,7 +91,7 @@ var params = located([]Param{
 	{Field: FieldGateway, Flag: "gateway", Arg: "ADDR", None: "inherit", By: ByNetwork, Format: Format1, check: checkNetwork, checkNew: checkZones,
 		Doc: "The address of the default gateway, if not that of the network or node."},
 	{Field: FieldNameserver, Flag: "nameserver", Arg: "ADDR", None: "inherit", By: ByNetwork, Format: Format1, check: checkNetwork, checkNew: checkZones,
-		Doc: "The addresses of up to 8 name servers, if not the node's."},
+		Doc: "The addresses of up to 8 name servers, if not those of its networks or its node."},
 	{Field: FieldBridge, Flag: "bridge", By: ByNetwork, Format: Format1, check: checkNetwork,
 		Doc: "A bridge of the node for eth0, instead of a network or the node's default bridge."},
 	{Field: FieldDiskInodes, Flag: "diskinodes", Arg: "N[:N]", None: "unlimited", Unit: UnitCount, Min: MinDiskInodes, Max: MaxDiskInodes, Example: "200000", Format: Format4,

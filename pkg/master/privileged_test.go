@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/batch"
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -123,7 +124,9 @@ var (
 			return errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "lost"}))
 		},
 		"SetSecurityGroup": func(w *world, c vzpb.ClusterClient) error {
-			_ = errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "web"})) // once
+			w.store(1, func(tx *store.Tx, _ int64) {
+				tx.Settings().Put(cluster.Setting{Name: record.GroupSetting("web"), SecurityGroup: &cluster.SecurityGroup{Name: "web"}})
+			})
 			w.editPrivileged(func(c *cluster.Container) { c.Spec.Net.SecurityGroups = []string{"web"} })
 			return errOf(c.SetSecurityGroup(w.ctx, &vzpb.SetSecurityGroupRequest{OpKey: w.opKey(), Name: "web", Add: []string{"in any"}}))
 		},

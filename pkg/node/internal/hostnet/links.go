@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -34,6 +35,15 @@ func NewLinks(cfg hostconfig.Config) *Links {
 	h := &Links{cfg: cfg, Filters: secgroup.New(filepath.Join(cfg.RunDir, "groups"), hostEnds)}
 	h.networks.Bridge, h.networks.Gateway, h.networks.Firewall = cfg.Bridge, cfg.Gateway, cfg.Firewall
 	return h
+}
+
+// Network returns one of the host's networks, or the zero value.
+func (h *Links) Network(name string) cluster.NetworkDef {
+	all, _ := h.networks.Defined()
+	if i := slices.IndexFunc(all, func(n cluster.NodeNetwork) bool { return n.Name == name }); i >= 0 {
+		return all[i].NetworkDef
+	}
+	return cluster.NetworkDef{}
 }
 
 // File records the interfaces of a running container.
