@@ -5,6 +5,7 @@ package network
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -120,6 +121,7 @@ func TestSecurityGroupsUnderFaults(t *testing.T) {
 	group(t, "guard", "in tcp 80")
 	group(t, "other", "in tcp 81")
 	g := start(t, "guarded", "n1", "--network bridged --ipadd auto --security-group guard --storage "+lab.SharedStorageName+" --ha yes")
+	block := "/run/vzcluster/groups/" + g.CTID + ".json.new" // a directory there fails each change
 	only := func(t *testing.T, port uint16) {
 		t.Helper()
 		for _, p := range []uint16{80, 81, 82} {
@@ -128,13 +130,26 @@ func TestSecurityGroupsUnderFaults(t *testing.T) {
 	}
 
 	t.Run("a failed change of groups keeps the rules", func(t *testing.T) {
-		arm(t, "n1", loadRules.Before(), Guest{}, failpoint.Fail)
+		sh(t, "n1", "mkdir "+block)
 		refused(t, "set guarded --security-group other", 4, "could not apply")
+		only(t, 80)
+		ctl(t, "set guarded --security-group guard")
+		sh(t, "n1", "rmdir "+block)
+		ctl(t, "security-group set other --description again")
+		only(t, 80)
+	})
+	t.Run("a failed first group is reported, and tried again", func(t *testing.T) {
+		ctl(t, "set guarded --security-group none")
+		sh(t, "n1", "mkdir "+block)
+		refused(t, "set guarded --security-group guard", 4, "could not apply")
+		refused(t, "set guarded --security-group guard", 4, "could not apply")
+		eventually(t, "the problem is shown", func() bool { return strings.Contains(ctl(t, "security-group show guard"), "problem") })
+		sh(t, "n1", "rmdir "+block)
+		eventually(t, "the rules are in force", func() bool { return !strings.Contains(ctl(t, "security-group show guard"), "problem") })
 		only(t, 80)
 		ctl(t, "set guarded --security-group guard")
 	})
 	t.Run("a failed change of rules keeps them, and is tried again", func(t *testing.T) {
-		block := "/run/vzcluster/groups/" + g.CTID + ".json.new"
 		sh(t, "n1", "mkdir "+block)
 		r, err := l.CLI(timely(t), "security-group", "set", "guard", "--rule-del", "in tcp 80", "--rule", "in tcp 82")
 		if err != nil || r.Code != 4 || !strings.Contains(r.Stderr, "keeps its former rules") {
@@ -184,6 +199,21 @@ func TestSecurityGroupsUnderFaults(t *testing.T) {
 			return l.JSON(timely(t), &d, "show", "guarded") == nil && d.Usage.Dropped != nil && d.Usage.Dropped.In >= 4
 		})
 		only(t, 80)
+	})
+	t.Run("a destroyed member's address is not given out behind a node's back", func(t *testing.T) {
+		ctl(t, "security-group set guard", "--rule", "in tcp 81 from other")
+		defer ctl(t, "security-group set guard", "--rule-del", "in tcp 81 from other")
+		member, err := l.Start(timely(t), "member", "n2", "--network", "bridged", "--ipadd", "auto", "--security-group", "other")
+		harness.Check(t, errors.Join(err, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGTERM))) // that keeps its containers from a failover
+		eventually(t, "the agent has ended", func() bool { return l.Lab.Kill("n1", lab.RoleNode, 0) != nil })
+		r, err := l.CLI(timely(t), "destroy", "member", "--yes", "--force")
+		harness.Check(t, err)
+		has(t, r.Stderr, "n1", "whoever gets "+member.Addresses[0].String())
+		stranger := start(t, "stranger", "n2", "--network bridged --ipadd auto")
+		if slices.ContainsFunc(stranger.Addresses, func(ip netip.Addr) bool { return slices.Contains(member.Addresses, ip) }) {
+			t.Errorf("the stranger has %v", stranger.Addresses)
+		}
+		harness.Check(t, errors.Join(l.Lab.Start("n1"), l.Lab.WaitReady(timely(t))))
 	})
 	t.Run("a failover needs no state", func(t *testing.T) {
 		harness.Check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGKILL)) // its guard stops the container

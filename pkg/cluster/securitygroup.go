@@ -98,14 +98,16 @@ func (g SecurityGroup) Validate() error {
 	return checkDescription(Param{Flag: "description"}, &Spec{Description: g.Description})
 }
 
-// Peers lists the groups that its rules name, each once.
+// Peers lists the groups that its rules name, each once. The rules are in their standard form.
 func (g SecurityGroup) Peers() (names []string) {
 	for _, text := range g.Rules {
-		if r, _ := ParseFirewallRule(text); r.Group != "" && !slices.Contains(names, r.Group) {
-			names = append(names, r.Group)
+		rest, peer, _ := strings.CutLast(text, " ")
+		if (strings.HasSuffix(rest, " from") || strings.HasSuffix(rest, " to")) && !strings.ContainsAny(peer, ".:") {
+			names = append(names, peer)
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func checkSecurityGroups(p Param, s *Spec) error {

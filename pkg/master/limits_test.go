@@ -145,6 +145,14 @@ func TestLimits(t *testing.T) {
 			})
 			return errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "last"}))
 		},
+		"size of all security groups' rules and descriptions": func(w *world, c vzpb.ClusterClient, n int64) error {
+			w.store(n/1024-1, func(tx *store.Tx, i int64) {
+				g := cluster.SecurityGroup{Name: fmt.Sprint("g", i), Description: strings.Repeat("x", 1024)}
+				tx.Settings().Put(cluster.Setting{Name: record.GroupSetting(g.Name), SecurityGroup: &g})
+			})
+			return errOf(c.CreateSecurityGroup(w.ctx, &vzpb.CreateSecurityGroupRequest{OpKey: w.opKey(), Name: "last", Rules: []string{"out none"},
+				Description: strings.Repeat("x", int(1024+n%1024)-len("out none"))}))
+		},
 		"subnets of a network": func(w *world, c vzpb.ClusterClient, n int64) error {
 			var subnets []string
 			for i := range n {

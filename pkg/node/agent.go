@@ -184,7 +184,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	return &Agent{
 		cfg: cfg, rt: optionalOf(cfg.Runtime), log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
-		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1), firewall: firewall{news: make(chan struct{}, 1)},
+		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, workers: workers{},
 		prunes: map[string]*prune{}, desired: map[string]desiredMigration{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{}, trial: make(chan struct{}, 1), initialCopies: make(chan struct{}, initialCopies),

@@ -7,14 +7,12 @@ import (
 	"maps"
 	"time"
 
-	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // firewall is the agent's part of the security groups. Agent.mu guards it.
 type firewall struct {
-	news   chan struct{}
 	digest string // of the last policy
 	report cluster.FirewallReport
 }
@@ -35,7 +33,6 @@ func (a *Agent) defineGroups(raw []byte) error {
 	}
 	a.rt.filters.Define(policy)
 	a.firewall.digest = digest
-	wait.TrySend(a.firewall.news, struct{}{})
 	return nil
 }
 
@@ -49,7 +46,7 @@ func (a *Agent) keepFirewall(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-a.firewall.news:
+		case <-a.rt.filters.Due():
 		case <-again:
 		}
 		a.mu.Lock()

@@ -21,6 +21,7 @@ var (
 	anyIPv4, anyIPv6 = netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")
 	allPorts         = cluster.PortSpan{First: 1, Last: 65535}
 	errTooManyRules  = fmt.Errorf("a security group has at most %d rules", cluster.MaxGroupRules)
+	mayDropRE        = regexp.MustCompile(`(?i)^(group |\S+ \S*(drop|reject))`)
 	firewallActionRE = regexp.MustCompile(`^(?:(accept|drop|reject)|(\S+)\((accept|drop|reject)\))$`)
 )
 
@@ -67,6 +68,8 @@ type firewall struct {
 	c                *Container
 	names            firewallNames
 	allowed, dropped []traffic
+	lax              bool // a line that may drop something has no effect
+	overflow         bool
 }
 
 // TranslateFirewall returns the rules of a security group that does what Proxmox's firewall did, and notes each line that it cannot carry.
@@ -100,11 +103,28 @@ func (c *Container) TranslateFirewall(files FirewallFiles) (rules []string, on b
 			c.Note(Setting{Parameter: "firewall " + name, Value: v}, "a security group has no such option; networks have anti-spoofing")
 		}
 	}
+	for _, n := range c.NICs {
+		if _, has := own["ipset ipfilter-"+n.Parameter]; has {
+			c.Note(Setting{Parameter: "firewall IP set", Value: "ipfilter-" + n.Parameter}, "a security group does not check the sender's address; networks have anti-spoofing")
+		}
+	}
+	if _, has := f.names.cluster["ipset blacklist"]; has { // it needs no rule there
+		f.apply([]string{"IN DROP -source +dc/blacklist"}, false)
+	}
+	if own.option("dhcp") != "0" && slices.ContainsFunc(c.NICs, func(n NIC) bool { return len(n.Addresses) == 0 }) { // the guest may run a client
+		f.allowed = []traffic{{false, cluster.ProtocolUDP, cluster.PortSpan{First: 68, Last: 68}, anyIPv4}, {true, cluster.ProtocolUDP, cluster.PortSpan{First: 67, Last: 67}, anyIPv4}}
+	}
 	f.apply(own["rules"], false)
 	for _, policy := range [][2]string{{"IN", cmp.Or(own.option("policy_in"), "drop")}, {"OUT", cmp.Or(own.option("policy_out"), "accept")}} {
 		if policy[1] == "accept" {
 			f.apply([]string{policy[0] + " ACCEPT"}, false)
 		}
+	}
+	if f.overflow {
+		return nil, false, fmt.Errorf("its firewall rules are too many: %w, and each address that is dropped splits the later ones", errTooManyRules)
+	}
+	if f.lax {
+		c.Note(Setting{Parameter: "firewall", Value: "on"}, "IT MAY BE MORE OPEN HERE: a line above that drops, or may, has no effect")
 	}
 	return f.rules(), true, nil
 }
@@ -112,7 +132,10 @@ func (c *Container) TranslateFirewall(files FirewallFiles) (rules []string, on b
 // apply takes the lines of [RULES], or those of a group.
 func (f *firewall) apply(lines []string, inGroup bool) {
 	for _, line := range lines {
-		if err := f.line(line, inGroup); err != nil {
+		if err := f.line(line, inGroup); errors.Is(err, errTooManyRules) {
+			f.overflow = true
+		} else if err != nil {
+			f.lax = f.lax || mayDropRE.MatchString(line)
 			f.c.Note(Setting{Parameter: "firewall rule", Value: line}, "it has no effect here: %v", err)
 		}
 	}
@@ -120,7 +143,7 @@ func (f *firewall) apply(lines []string, inGroup bool) {
 
 func (f *firewall) line(line string, inGroup bool) error {
 	words := strings.Fields(line)
-	if line[0] == '|' { // turned off
+	if line[0] == '|' || f.overflow { // turned off
 		return nil
 	}
 	if len(f.allowed)+len(f.dropped)+len(f.c.Notes) > maxSettings {
@@ -181,9 +204,7 @@ func (f *firewall) allow(all []traffic, rough *string) error {
 			return errTooManyRules
 		}
 	}
-	had := f.allowed
-	if f.allowed = append(slices.Clip(had), all...); len(f.rules()) >= cluster.MaxGroupRules {
-		f.allowed = had
+	if f.allowed = append(f.allowed, all...); len(f.rules()) > cluster.MaxGroupRules {
 		return errTooManyRules
 	}
 	return nil

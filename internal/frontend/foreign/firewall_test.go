@@ -62,6 +62,11 @@ func TestFirewall(t *testing.T) {
 		{guest: enabled + "[RULES]\nIN SSH(ACCEPT) -i net1", conf: filteredConf + "net1: name=eth1,firewall=1", note: "all interfaces"},
 		{guest: enabled + "[RULES]\nOUT SMTP(DROP)", rules: "out tcp 1-24; out tcp 26-65535; out udp; out icmp", note: "only TCP, UDP and ICMP"},
 		{guest: enabled + "[RULES]\nIN DROP -source 10.64.0.0/10\nIN SSH(ACCEPT) -source 10.0.0.0/8", rules: "in tcp 22 from 10.128.0.0/9; in tcp 22 from 10.0.0.0/10"},
+		{guest: enabled + "[RULES]\nIN SSH(ACCEPT) -source 10.0.0.0/30", cluster: enabled + "[IPSET blacklist]\n10.0.0.2", rules: "in tcp 22 from 10.0.0.0/31; in tcp 22 from 10.0.0.3"},
+		{guest: enabled + "[IPSET ipfilter-net0]\n192.0.2.10", note: "anti-spoofing"},
+		{guest: enabled, conf: "rootfs: x\nnet0: name=eth0,firewall=1,ip=manual", rules: "in udp 68 from 0.0.0.0/0"},
+		{guest: enabled + "policy_in: ACCEPT\n[RULES]\nIN DROP -source 10.0.0.1-10.0.0.9", rules: "in any", note: "MORE OPEN"},
+		{guest: enabled + "[RULES]\nIN DROP -source 1::1,2000::1,4000::1\nIN Web(ACCEPT)", note: "error: its firewall rules are too many"},
 		{guest: "rootfs: x", note: "error: its firewall rules: line 1"},
 	} {
 		files := FirewallFiles{Guest: []byte(c.guest)}

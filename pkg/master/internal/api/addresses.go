@@ -117,10 +117,11 @@ func (s *Server) probeChange(ctx context.Context, from cluster.Spec, r *vzpb.Set
 // awaitGuestChange waits until a container's node has applied a change of its network parameters or host name, so that the caller's
 // next command finds them in force, or has found that the guest can read its new user data. The change is stored whatever happens here.
 // It warns if the node has not answered.
-func (s *Server) awaitGuestChange(ctx context.Context, before cluster.Container, st *store.State) (warnings []string, failure error) {
+func (s *Server) awaitGuestChange(ctx context.Context, before cluster.Container, st *store.State, fields []string) (warnings []string, failure error) {
 	c, ok := st.Containers().Get(before.CTID)
 	awaited := func(p cluster.Param) bool {
-		return (p.By == cluster.ByCloudInit || p.By == cluster.ByNetwork && c.State == cluster.ContainerRunning) && p.Differs(&c.Spec, &before.Spec)
+		return (p.By == cluster.ByCloudInit || p.By == cluster.ByNetwork && c.State == cluster.ContainerRunning) &&
+			(p.Differs(&c.Spec, &before.Spec) || p.By == cluster.ByNetwork && slices.Contains(fields, p.Field)) // it may repeat one that has failed
 	}
 	if !ok || !slices.ContainsFunc(cluster.Params(), awaited) {
 		return nil, nil

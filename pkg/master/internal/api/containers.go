@@ -211,8 +211,9 @@ func orderStop(tx *store.Tx, c *cluster.Container, force bool, timeout time.Dura
 // DestroyContainer implements the Cluster service. The record goes when the node no longer reports a copy.
 func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpRequest) (*vzpb.ContainerResponse, error) {
 	var lost []string
+	var net cluster.Network
 	out, err := s.change(ctx, "DestroyContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
-		lost = record.PortsLost(tx.State(), *c)
+		lost, net = record.PortsLost(tx.State(), *c), c.Spec.Net
 		if storage := c.Spec.SharedStorage(); c.Untraced && storage != "" {
 			lost = append(lost, fmt.Sprintf("container %s: an unknown host may use its files, so those on the storage %s are not deleted; delete the directory %s there when no host does",
 				record.Label(*c), storage, c.CTID))
@@ -240,6 +241,9 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		c.RunGen++
 		return c.Move(cluster.ContainerDestroying, "")
 	})
+	if err == nil && !r.DryRun && len(net.SecurityGroups) > 0 {
+		warn(out, cluster.CodeUnconfirmed, s.awaitNaming(ctx, s.store.View(), net.SecurityGroups, net.FixedAddresses())...)
+	}
 	return warn(out, cluster.CodeLeftOut, lost...), err
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/auth"
@@ -180,14 +182,28 @@ func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *s
 	if len(changed) == 0 || slices.Equal(was.SecurityGroups, is.SecurityGroups) && slices.Equal(was.AllAddresses(), is.AllAddresses()) {
 		return nil
 	}
+	return s.awaitNaming(ctx, st, changed, slices.DeleteFunc(was.FixedAddresses(), func(ip netip.Addr) bool { return slices.Contains(is.FixedAddresses(), ip) }))
+}
+
+// awaitNaming waits for the containers whose rules name some groups. freed are addresses that members have given up.
+func (s *Server) awaitNaming(ctx context.Context, st *store.State, groups []string, freed []netip.Addr) (warnings []string) {
 	var naming []string
 	for _, g := range record.SecurityGroups(st) {
-		if slices.ContainsFunc(g.Peers(), func(peer string) bool { return slices.Contains(changed, peer) }) {
+		if slices.ContainsFunc(g.Peers(), func(peer string) bool { return slices.Contains(groups, peer) }) {
 			naming = append(naming, g.Name)
 		}
 	}
+	if naming == nil {
+		return nil
+	}
 	warning, failure := s.awaitFirewalls(ctx, naming...)
-	return slices.DeleteFunc([]string{warning, failure}, func(text string) bool { return text == "" })
+	warnings = slices.DeleteFunc([]string{warning, failure}, func(text string) bool { return text == "" })
+	if t := s.term.Load(); t != nil && len(warnings) > 0 && len(freed) > 0 {
+		_, _ = t.Allocator.Reserve(ctx, func(tx *placement.Txn) error { tx.MarkForeign(freed); return nil }) // it writes nothing
+		warnings = append(warnings, fmt.Sprintf("until then they take whoever gets %s for a member of %s; pools skip that for 10 minutes",
+			record.Some(freed, " or "), strings.Join(groups, ", ")))
+	}
+	return warnings
 }
 
 // firewallFindings are verify's.

@@ -101,7 +101,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := s.awaitGuestChange(ctx, before, st)
+	warnings, err := s.awaitGuestChange(ctx, before, st, r.Fields)
 	if err != nil {
 		return nil, err
 	}

@@ -49,6 +49,14 @@ func (p *policies) lastChange(st *store.State) store.Rev {
 	return p.advance(st)
 }
 
+// memberAddresses are given up before the record, and so before another container can get them.
+func memberAddresses(c cluster.Container) []netip.Addr {
+	if c.State == cluster.ContainerDestroying {
+		return nil
+	}
+	return c.Spec.Net.FixedAddresses()
+}
+
 func membersDiffer(old, st *store.State) bool {
 	put, gone := st.Containers().Since(old.Containers())
 	for _, ctid := range gone {
@@ -56,8 +64,8 @@ func membersDiffer(old, st *store.State) bool {
 	}
 	return slices.ContainsFunc(put, func(c cluster.Container) bool {
 		was, _ := old.Containers().Get(c.CTID)
-		a, b := was.Spec.Net, c.Spec.Net
-		return !slices.Equal(a.SecurityGroups, b.SecurityGroups) || len(a.SecurityGroups) > 0 && !slices.Equal(a.AllAddresses(), b.AllAddresses())
+		groups := c.Spec.Net.SecurityGroups
+		return !slices.Equal(was.Spec.Net.SecurityGroups, groups) || len(groups) > 0 && !slices.Equal(memberAddresses(was), memberAddresses(c))
 	})
 }
 
@@ -82,7 +90,7 @@ func (p *policies) of(st *store.State, node string) (nodePolicy, error) {
 		p.members = map[string][]netip.Addr{}
 		for c := range record.MembersOf(p.st, "") {
 			for _, name := range c.Spec.Net.SecurityGroups {
-				p.members[name] = append(p.members[name], c.Spec.Net.FixedAddresses()...)
+				p.members[name] = append(p.members[name], memberAddresses(c)...)
 			}
 		}
 	}

@@ -149,13 +149,11 @@ func (h *Links) CheckInForce(c cluster.Container) error {
 // Update brings the interfaces of the running container with process pid from old to c.
 func (h *Links) Update(ctx context.Context, old, c cluster.Container, pid int) error {
 	a := h.inForce(old)
-	if sameInterfaces(a.Spec, c.Spec.Net) {
-		return nil
+	ctx, err := h.Filter(ctx, c) // also to take back a change that has failed
+	if err != nil || sameInterfaces(a.Spec, c.Spec.Net) {
+		return err
 	}
 	want, err := h.networks.Interfaces(c.CTID, c.Spec.Net)
-	if err == nil {
-		ctx, err = h.Filter(ctx, c)
-	}
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -37,6 +38,7 @@ type Filters struct {
 	dir     string                     // lasts as long as the containers that are running
 	devices func(ctid string) []string // all names that the host's ends can have
 	policy  atomic.Pointer[cluster.FirewallPolicy]
+	due     chan struct{}
 
 	mu      sync.Mutex
 	all     map[string]*filter // nil until recall
@@ -46,7 +48,8 @@ type Filters struct {
 
 // filter is that of one container.
 type filter struct {
-	want Want
+	want Want  // in force
+	next *Want // that could not be put in force; Sync keeps trying
 	state
 	rules    []cluster.FirewallRule
 	programs []*ebpf.Program // by direction; nil: those in force, if any, are an earlier agent's
@@ -55,7 +58,7 @@ type filter struct {
 
 // New changes nothing on the host.
 func New(dir string, devices func(ctid string) []string) *Filters {
-	return &Filters{dir: dir, devices: devices}
+	return &Filters{dir: dir, devices: devices, due: make(chan struct{}, 1)}
 }
 
 const (
@@ -64,7 +67,13 @@ const (
 )
 
 // Define takes the groups that the leader has sent. It does not block: see [Filters.Sync].
-func (h *Filters) Define(p cluster.FirewallPolicy) { h.policy.Store(&p) }
+func (h *Filters) Define(p cluster.FirewallPolicy) {
+	h.policy.Store(&p)
+	wait.TrySend(h.due, struct{}{})
+}
+
+// Due signals that [Filters.Sync] has work.
+func (h *Filters) Due() <-chan struct{} { return h.due }
 
 // lock also takes over what an earlier agent has left.
 func (h *Filters) lock() (unlock func()) {
@@ -137,7 +146,8 @@ func (w Want) rules(p *cluster.FirewallPolicy) (all []cluster.FirewallRule, _ er
 	return all, err
 }
 
-// Set gives a container its filter, on the devices that it has and for [Filters.Attaching]. After an error it has the rules that it had.
+// Set gives a container its filter, on the devices that it has and for [Filters.Attaching]. After an error it has the rules that it had,
+// until Sync succeeds.
 func (h *Filters) Set(ctx context.Context, ctid string, want Want) error {
 	defer h.lock()()
 	f, had := h.all[ctid]
@@ -146,19 +156,21 @@ func (h *Filters) Set(ctx context.Context, ctid string, want Want) error {
 		return h.remove(ctid)
 	case !had:
 		f = &filter{}
-	case f.attached && slices.Equal(f.want.Groups, want.Groups) && slices.Equal(f.want.Always, want.Always):
+		h.all[ctid] = f
+	}
+	if f.next = nil; f.has(want) {
 		return nil // its rules are Sync's matter
 	}
-	err := h.apply(ctx, ctid, f, want)
-	if f.programs != nil {
-		h.all[ctid] = f
-	} else if !had {
-		f.close()
-	}
-	if err != nil {
+	if err := h.apply(ctx, ctid, f, want); err != nil {
+		f.next = &want
+		wait.TrySend(h.due, struct{}{})
 		return fmt.Errorf("security groups: %w", err)
 	}
 	return nil
+}
+
+func (f *filter) has(want Want) bool {
+	return f.attached && slices.Equal(f.want.Groups, want.Groups) && slices.Equal(f.want.Always, want.Always)
 }
 
 // apply changes nothing of what is in force before all that is likely to fail has succeeded.
@@ -172,7 +184,7 @@ func (h *Filters) apply(ctx context.Context, ctid string, f *filter, want Want) 
 		return err
 	}
 	same := func(a, b cluster.FirewallRule) bool { return a.String() == b.String() }
-	if f.attached && slices.Equal(f.want.Groups, want.Groups) && slices.Equal(f.want.Always, want.Always) && slices.EqualFunc(rules, f.rules, same) {
+	if f.has(want) && slices.EqualFunc(rules, f.rules, same) {
 		return nil
 	}
 	if err := h.open(ctid, f); err != nil {
@@ -240,19 +252,30 @@ func (h *Filters) Sync(ctx context.Context) (problems map[string]string) {
 	ctids := slices.Collect(maps.Keys(h.all))
 	unlock()
 	for _, ctid := range ctids { // a restore must not wait for all of them
-		unlock := h.lock()
-		// A group that is not sent is one that the container is about to leave, or that restored masters lack.
-		if f := h.all[ctid]; f != nil && len(f.want.Groups) > 0 {
-			if err := h.apply(ctx, ctid, f, f.want); err != nil && !errors.Is(err, errUnknown) {
-				if problems == nil {
-					problems = map[string]string{}
-				}
-				problems[ctid] = fmt.Sprintf("%.200s", strings.ReplaceAll(err.Error(), "\n", "; "))
+		if err := h.sync(ctx, ctid); err != nil {
+			if problems == nil {
+				problems = map[string]string{}
 			}
+			problems[ctid] = fmt.Sprintf("%.200s", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
-		unlock()
 	}
 	return problems
+}
+
+func (h *Filters) sync(ctx context.Context, ctid string) (err error) {
+	defer h.lock()()
+	switch f := h.all[ctid]; {
+	case f == nil:
+	case f.next != nil:
+		if err = h.apply(ctx, ctid, f, *f.next); err == nil {
+			f.next = nil
+		}
+	case len(f.want.Groups) > 0:
+		if err = h.apply(ctx, ctid, f, f.want); errors.Is(err, errUnknown) {
+			return nil // the container is about to leave that group, or restored masters lack it
+		}
+	}
+	return err
 }
 
 // Remove takes a container's filter away. Idempotent.
@@ -289,7 +312,7 @@ func closeAll(programs []*ebpf.Program) {
 func (h *Filters) withState(ctid string, use func(state) error) error {
 	defer h.lock()()
 	f := h.all[ctid]
-	if f == nil {
+	if f == nil || len(f.want.Groups) == 0 {
 		return nil
 	}
 	if f.flows == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,6 +18,11 @@ import (
 )
 
 // The callers of this file's changes hold the allocator's lock, so no container joins a group meanwhile.
+
+// maxGroupBytes keeps the list of all groups within one answer.
+const maxGroupBytes = 2 << 20
+
+func sizeOf(g cluster.SecurityGroup) int { return len(g.Description) + len(strings.Join(g.Rules, "")) }
 
 // CreateGroup stores a security group with some rules.
 func CreateGroup(tx *store.Tx, g cluster.SecurityGroup, rules []string, now time.Time) error {
@@ -51,6 +57,14 @@ func EditGroup(tx *store.Tx, g cluster.SecurityGroup, add, remove []string, now 
 		if _, ok := record.SecurityGroup(tx.State().Settings(), peer); !ok {
 			return rpcerr.UnknownSecurityGroup(peer)
 		}
+	}
+	was, _ := record.SecurityGroup(tx.Settings(), g.Name)
+	total := sizeOf(g) - sizeOf(was)
+	for _, other := range record.SecurityGroups(tx.State()) {
+		total += sizeOf(other)
+	}
+	if total > maxGroupBytes {
+		return rpcerr.Refuse("security group %s: the rules and descriptions of all groups would take more than %d MiB; remove some, and let containers share groups", g.Name, maxGroupBytes>>20)
 	}
 	tx.Settings().Put(cluster.Setting{Name: record.GroupSetting(g.Name), SecurityGroup: &g, Changed: now})
 	return nil
