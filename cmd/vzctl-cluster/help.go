@@ -27,6 +27,7 @@ var flagGroups = []struct{ name, flags string }{
 	{"Resource", "cpus cpuunits cpulimit cpumask ram ram-guarantee swap numproc diskspace diskinodes iolimit iopslimit ioprio"},
 	{"Network", "network bridge bridge-map ipadd ipdel no-address gateway nameserver searchdomain netif new-mac rate"},
 	{"Guest", "hostname userpasswd ssh-key user-data init nesting privileged sandbox onboot bootorder"},
+	{"Application", "image plain-http application entrypoint command env user workdir stop-signal"},
 	{"Storage", "layout storage volume bind bind-accept device"},
 	{"Placement", "on pool constraint prefer affinity anti-affinity spread rebalance relax no-make-room"},
 	{"Migration", "fallback postcopy allow-inode-change max-downtime bwlimit throttle parallel deadline keep-sessions audit standby no-retain"},

@@ -66,7 +66,8 @@ CTID is a container's number or its name.`,
 	addGroup(root, "Daily", containers.ListCommand(a), containers.ShowCommand(a), containers.CreateCommand(a), containers.SetCommand(a),
 		containers.StartCommand(a), containers.StopCommand(a), containers.RestartCommand(a), containers.DestroyCommand(a),
 		guest.EnterCommand(a), guest.ExecCommand(a), migration.MigrateCommand(a), health.VerifyCommand(a))
-	addGroup(root, "More Container", guest.ConsoleCommand(a), guest.FileCommand(a), guest.RunscriptCommand(a), backups.CloneCommand(a),
+	addGroup(root, "More Container", guest.ConsoleCommand(a), guest.LogsCommand(a), tasks.RebuildCommand(a),
+		guest.FileCommand(a), guest.RunscriptCommand(a), backups.CloneCommand(a),
 		tasks.SuspendCommand(a), tasks.ResumeCommand(a), imports.ImportCommand(a), imports.ImportOpenVZCommand(a),
 		templates.Command(a), networks.Command(a))
 	addGroup(root, "Storage and Backup", tasks.SnapshotCommand(a), tasks.VolumeCommand(a), containers.LayoutCommand(a), backups.BackupCommand(a),

@@ -1,2 +1,2 @@
-// Package pull tests template pull against real servers on loopback, which scripts/image-servers.sh provides.
+// Package pull tests template pull and application containers against real servers on loopback, which scripts/image-servers.sh provides.
 package pull

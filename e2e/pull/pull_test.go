@@ -1,9 +1,7 @@
 package pull
 
 import (
-	"encoding/base64"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -136,9 +134,7 @@ func TestRealImageServers(t *testing.T) {
 
 			s := newShell(t, c, f, "lab=oci://"+host)
 			s.run(6, "docker login", "template", "pull", "lab:"+repo+":1")
-			check(os.Mkdir(s.home+"/.docker", 0o700))
-			check(os.WriteFile(s.home+"/.docker/config.json",
-				fmt.Appendf(nil, `{"auths": {%q: {"auth": %q}}}`, host, base64.StdEncoding.EncodeToString([]byte(user+":"+password))), 0o600))
+			s.login(host)
 			s.run(0, "^lab:"+repo+"\n$", "template", "search", "-1", "lab:")
 			s.run(0, "^SOURCE\nlab:"+repo+":1\n$", "template", "search", "lab:"+repo)
 			s.run(3, "manifest unknown", "template", "pull", "lab:"+repo)

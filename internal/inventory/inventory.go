@@ -26,6 +26,12 @@ type StartChecker interface {
 	CheckStart(ctx context.Context, c cluster.Container, part vzpb.CheckStartRequest_Part) error
 }
 
+// ConsoleReader is a [Keeper] that can continue a console's log.
+type ConsoleReader interface {
+	// ReadConsole returns at most limit bytes: those after a cursor, or without one the last.
+	ReadConsole(ctid, after string, limit int64) (*vzpb.ConsoleLogResponse, error)
+}
+
 // RoomKeeper is a [Keeper] that knows what the containers have reserved of the node's disk.
 type RoomKeeper interface {
 	// Room is what has to stay free when about want bytes are written. With 0 it takes no time to measure.

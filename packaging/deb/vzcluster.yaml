@@ -21,6 +21,7 @@ depends:
   - iproute2
   - nftables
 recommends:
+  - catatonit
   - lxcfs
   - restic
 scripts:

@@ -30,8 +30,12 @@ func (c *Client) FinishTask(ctx context.Context, s ContainerStatus, progress fun
 		return s, clienterr.Errorf(Conflict, "container %s: its %s failed on %s: %s", title, t.Title(), on, t.Error).Because(t.Diagnostic)
 	}
 	if (t.Kind == cluster.TaskRestoreSnapshot || t.Source.ID != "" || t.Lost.Node != "") && end.Want == cluster.WantRunning {
+		done := "restored"
+		if t.Rebuild != nil {
+			done = "rebuilt"
+		}
 		if s, err = c.awaitRun(cluster.WantRunning)(ctx, s); errors.As(err, new(*Error)) {
-			err = clienterr.Partly(err, "container "+title+" was restored", "")
+			err = clienterr.Partly(err, "container "+title+" was "+done, "")
 		}
 	}
 	if t.Warning != "" {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 
 	"google.golang.org/grpc"
@@ -20,7 +21,16 @@ func (c *Client) Templates(ctx context.Context) ([]cluster.Template, error) {
 // ImportTemplate stores a root file system as a template: a tar of size bytes, plain or compressed with gzip or zstd. It reads the tar
 // again if it has to turn to another master.
 func (c *Client) ImportTemplate(ctx context.Context, name string, tar io.ReaderAt, size int64) (cluster.Template, error) {
+	return c.ImportImage(ctx, name, tar, size, nil)
+}
+
+// ImportImage is [Client.ImportTemplate] for the merged layers of an OCI image, whose configuration application containers run by. image may
+// be nil. Masters before store format 6 drop it, and the result then has none.
+func (c *Client) ImportImage(ctx context.Context, name string, tar io.ReaderAt, size int64, image *cluster.Image) (cluster.Template, error) {
 	h := &vzpb.ImportTemplateRequest_Header{OpKey: Key(ctx), Name: name, Size: uint64(size)}
+	if image != nil {
+		h.ImageJson, _ = json.Marshal(image) // it has only strings
+	}
 	var resp *vzpb.TemplateResponse
 	err := c.Untimed().change(ctx, h.OpKey, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
 		resp, err = sendTemplate(ctx, stub, h, io.NewSectionReader(tar, 0, size), opts...)

@@ -91,6 +91,13 @@ type Spec struct {
 	ReplicaInterval  time.Duration `json:"replica_interval,omitempty"`
 	MaxDataLoss      time.Duration `json:"max_data_loss,omitempty"`
 	InitSystem       string        `json:"init_system,omitempty"`
+	Application      bool          `json:"application,omitempty"`
+	Entrypoint       []string      `json:"entrypoint,omitempty"`
+	Command          []string      `json:"command,omitempty"`
+	Env              []string      `json:"env,omitempty"`
+	User             string        `json:"user,omitempty"`
+	WorkDir          string        `json:"workdir,omitempty"`
+	StopSignal       string        `json:"stop_signal,omitempty"`
 }
 
 // Container is the record of one container.
@@ -178,6 +185,8 @@ type Container struct {
 	Restarts Restarts `json:"restarts,omitzero"`
 	// Diagnostic is that of Reason. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
+	// Image is its template's, while an application container is being created. From then on its root has it. Since [Format6].
+	Image *Image `json:"image,omitempty"`
 }
 
 // IDRange is how many user and group ids each container has.

@@ -53,7 +53,7 @@ func (c *Container) Move(to ContainerState, reason string) error {
 	if !slices.Contains(containerEdges[c.State], to) {
 		return &EdgeError{"container " + c.CTID, string(c.State), string(to)}
 	}
-	c.State, c.Reason, c.Diagnostic = to, reason, Diagnostic{}
+	c.State, c.Reason, c.Diagnostic, c.Image = to, reason, Diagnostic{}, nil
 	return nil
 }
 

@@ -40,13 +40,16 @@ func (s Spec) Edit(e ListEdit) (Spec, error) {
 	case FieldBinds:
 		s.Binds, err = editBinds(s.Binds, e)
 		return s, err
+	case FieldEnv:
+		s.Env, err = editEnv(s.Env, e)
+		return s, err
 	case FieldAddresses:
 		e.Add, e.Remove = withPrefixLengths(e.Add), withPrefixLengths(e.Remove)
 	case FieldDevices:
 		e.Add, e.Remove = deviceNames(e.Add), deviceNames(e.Remove)
 	}
 	field, ok := p.Value(&s).Addr().Interface().(*[]string)
-	if !ok || e.Field == FieldInit {
+	if !ok || e.Field == FieldInit || e.Field == FieldEntrypoint || e.Field == FieldCommand {
 		return s, &InvalidError{"parameter", e.Field, "not a set of values", "replace it as a whole"}
 	}
 	list := slices.Clone(*field)

@@ -123,6 +123,8 @@ type Template struct {
 	Importer Role `json:"importer,omitempty"`
 	// FileBytes is what its files take when they are unpacked; 0 if it was imported before [Format6].
 	FileBytes uint64 `json:"file_bytes,omitempty"`
+	// Image is nil unless it was made from an OCI image, since [Format6].
+	Image *Image `json:"image,omitempty"`
 }
 
 // Operation remembers how the mutation with a key ended.

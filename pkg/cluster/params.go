@@ -51,6 +51,11 @@ const (
 
 	FieldUserData = "user_data"
 
+	FieldApplication = "application"
+	FieldEntrypoint  = "entrypoint"
+	FieldCommand     = "command"
+	FieldEnv         = "env"
+
 	FieldReplica         = "replica"
 	FieldReplicaInterval = "replica_interval"
 	FieldMaxDataLoss     = "max_data_loss"
@@ -137,6 +142,20 @@ var params = located([]Param{
 		Doc: "The absolute path of process 1, and its arguments."},
 	{Field: "init_system", Flag: "init-system", Arg: "systemd", None: "auto", Effect: EffectNextStart, Format: Format6, check: checkInitSystem,
 		Doc: "What init is or starts, if that is not recognized: `systemd`."},
+	{Field: FieldApplication, Flag: "application", Effect: EffectFixed, Format: Format6,
+		Doc: "It runs the program of its template's OCI image instead of an init system."},
+	{Field: FieldEntrypoint, Flag: "entrypoint", Arg: "WORD", None: "inherit", Effect: EffectNextStart, Format: Format6, check: ofApplication(checkArguments),
+		Doc: "An application's program and first arguments, instead of the image's entrypoint and command. An empty word alone stands for none."},
+	{Field: FieldCommand, Flag: "command", Arg: "WORD", None: "inherit", Effect: EffectNextStart, Format: Format6, check: ofApplication(checkArguments),
+		Doc: "The words that follow an application's entrypoint, instead of the image's command."},
+	{Field: FieldEnv, Flag: "env", Arg: "NAME[=VALUE]", Example: "TZ=UTC", Effect: EffectNextStart, Format: Format6, check: ofApplication(checkEnv),
+		Doc: "Up to 32 KiB of an application's variables beside the image's, each as `NAME=VALUE`. Viewers get only the names."},
+	{Field: "user", Flag: "user", Arg: "USER[:GROUP]", None: "inherit", Effect: EffectNextStart, Format: Format6, check: ofApplication(checkUser),
+		Doc: "Who runs an application, by name or number, instead of the image's user."},
+	{Field: "workdir", Flag: "workdir", Arg: "DIR", None: "inherit", Example: "/srv", Effect: EffectNextStart, Format: Format6, check: ofApplication(checkWorkDir),
+		Doc: "The directory in which an application starts, instead of the image's."},
+	{Field: "stop_signal", Flag: "stop-signal", Arg: "SIGNAL", None: "inherit", Example: "SIGINT", Format: Format6, check: ofApplication(checkStopSignal),
+		Doc: "The signal that asks an application to end, instead of the image's or `SIGTERM`."},
 	{Field: "storage", Flag: "storage", Effect: EffectFixed, Format: Format2, check: checkHA,
 		Doc: "A shared storage for its root instead of the node's own disk, so that another node can start it. Only a migration changes it."},
 	{Field: FieldHA, Flag: "ha", Format: Format2, check: checkHA,

@@ -25,6 +25,11 @@ type Snapshot struct {
 	NeedsInodes bool      `json:"needs_inodes,omitempty"` // see [TaskResult]
 	Created     time.Time `json:"created"`
 	Volumes     []string  `json:"volumes,omitempty"` // that it holds beside the root. Store format 5
+
+	// Origin is that of its root, once the container has had another. Store format 6.
+	Origin Origin `json:"origin,omitzero"`
+	// RootOnly: a rebuild has made it. The volumes outlast its restore, so the container is shut down for that. Store format 6.
+	RootOnly bool `json:"root_only,omitempty"`
 }
 
 // IsSuspended reports whether the container's next start resumes saved processes.

@@ -66,6 +66,9 @@ type Task struct {
 	// Ports are the forwards that an open backup is to record. Store format 6.
 	Ports *Ports `json:"ports,omitempty"`
 
+	// Rebuild is set in a [TaskRestoreSnapshot] that makes the root anew. Store format 6.
+	Rebuild *Rebuild `json:"rebuild,omitempty"`
+
 	TaskResult
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended,omitzero"`
@@ -104,6 +107,9 @@ func (c Container) TaskJob() string { return fmt.Sprintf("task/%s.%d", c.CTID, c
 func (t Task) Title() string {
 	if t.Source.ID != "" {
 		return "restore"
+	}
+	if t.Rebuild != nil {
+		return "rebuild"
 	}
 	return string(t.Kind)
 }
@@ -166,6 +172,9 @@ func (c *Container) CloseTask(r TaskResult, now time.Time) {
 	case TaskSuspend, TaskRestoreSnapshot:
 		if c.Suspended = (Snapshot{}); t.Memory {
 			c.Suspended = made
+		}
+		if t.Kind == TaskRestoreSnapshot {
+			c.rootReplaced(made)
 		}
 	}
 }

@@ -126,6 +126,12 @@ func (s *server) CheckStart(ctx context.Context, r *vzpb.CheckStartRequest) (*vz
 	if free, err := meminfo.Free(); err == nil && free < r.MemoryBytes {
 		return nil, status.Errorf(codes.FailedPrecondition, "no room for its %d MiB of memory: %d MiB are free with swap", r.MemoryBytes>>20, free>>20)
 	}
+	s.a.mu.Lock()
+	lacks := r.Part == vzpb.CheckStartRequest_APPLICATION && s.a.templates[c.Digest] == nil
+	s.a.mu.Unlock()
+	if lacks {
+		return nil, status.Errorf(codes.NotFound, "template %s is not on node %s", c.Spec.Template, s.a.cfg.Name)
+	}
 	if err := s.a.rt.starts.CheckStart(ctx, c, r.Part); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}

@@ -64,6 +64,7 @@ type optional struct {
 	inventory  inventory.Keeper
 	starts     inventory.StartChecker
 	room       inventory.RoomKeeper
+	consoles   inventory.ConsoleReader
 	prober     health.Prober
 	memory     inventory.MemoryKeeper
 }
@@ -90,6 +91,7 @@ func optionalOf(rt Runtime) (o optional) {
 	o.room, _ = o.inventory.(inventory.RoomKeeper)
 	o.memory, _ = o.inventory.(inventory.MemoryKeeper)
 	o.starts, _ = o.inventory.(inventory.StartChecker)
+	o.consoles, _ = o.inventory.(inventory.ConsoleReader)
 	return o
 }
 

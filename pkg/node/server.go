@@ -56,14 +56,20 @@ func (s *server) ConsoleLog(_ context.Context, r *vzpb.ConsoleLogRequest) (*vzpb
 	if n == 0 || n > maxConsole {
 		n = maxConsole
 	}
-	data, err := s.a.cfg.Runtime.ConsoleTail(r.Name, int64(n))
+	var err error
+	out := &vzpb.ConsoleLogResponse{}
+	if s.a.rt.consoles != nil {
+		out, err = s.a.rt.consoles.ReadConsole(r.Name, r.After, int64(n))
+	} else {
+		out.Data, err = s.a.cfg.Runtime.ConsoleTail(r.Name, int64(n))
+	}
 	if errors.Is(err, os.ErrNotExist) {
 		return &vzpb.ConsoleLogResponse{}, nil
 	}
 	if err != nil {
 		return nil, status.Errorf(codes.Internal, "console of %s: %v", r.Name, err)
 	}
-	return &vzpb.ConsoleLogResponse{Data: data}, nil
+	return out, nil
 }
 
 // PutTemplate implements the Node service.

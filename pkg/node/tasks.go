@@ -84,6 +84,11 @@ func (a *Agent) startTask(c cluster.Container) {
 	if v := c.Task.Volume; v != nil && v.Storage != "" && !a.lease.valid() { // it may be the first that c has there
 		return
 	}
+	if r := c.Task.Rebuild; r != nil && !c.Task.Cancel && a.templates[r.Digest] == nil {
+		if f := a.fetching[r.Digest]; f == nil || f.noRoom == nil { // it is still to come
+			return
+		}
+	}
 	j := a.claim(c.CTID, job{epoch: c.Epoch})
 	if c.Task.Cancel {
 		j.cancel(errTaskCancelled)

@@ -91,7 +91,7 @@ var (
 	containerKind  = newKind("container", func(c *cluster.Container) string { return c.CTID }, cloneContainer)
 	nodeKind       = newKind("node", func(n *cluster.Node) string { return n.Name }, cloneNode)
 	migrationKind  = newKind("migration", func(m *cluster.Migration) string { return m.ID }, cloneMigration)
-	templateKind   = newKind("template", func(t *cluster.Template) string { return t.Name }, same[cluster.Template])
+	templateKind   = newKind("template", func(t *cluster.Template) string { return t.Name }, cloneTemplate)
 	operationKind  = newKind("operation", func(o *cluster.Operation) string { return o.Key }, same[cluster.Operation])
 	masterKind     = newKind("master", func(m *cluster.Master) string { return m.ID }, same[cluster.Master])
 	goneKind       = newKind("gone", func(g *cluster.Gone) string { return g.CTID }, same[cluster.Gone])
@@ -173,12 +173,14 @@ func cloneSetting(s cluster.Setting) cluster.Setting {
 func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Net = c.Spec.Net.Clone()
 	c.Spec.Init, c.Spec.Tags = slices.Clone(c.Spec.Init), slices.Clone(c.Spec.Tags)
+	c.Spec.Entrypoint, c.Spec.Command, c.Spec.Env = slices.Clone(c.Spec.Entrypoint), slices.Clone(c.Spec.Command), slices.Clone(c.Spec.Env)
+	c.Image, c.Task.Rebuild = c.Image.Clone(), c.Task.Rebuild.Clone()
 	c.Backups.Exclude, c.Task.Exclude = c.Backups.Exclude.Clone(), c.Task.Exclude.Clone()
 	c.Directories = slices.Clone(c.Directories)
 	c.Task.Ports = c.Task.Ports.Clone()
 	if c.LastRestore = cloneValue(c.LastRestore); c.LastRestore != nil {
 		c.LastRestore.Exclude, c.LastRestore.Volume = c.LastRestore.Exclude.Clone(), cloneValue(c.LastRestore.Volume)
-		c.LastRestore.Ports = c.LastRestore.Ports.Clone()
+		c.LastRestore.Ports, c.LastRestore.Rebuild = c.LastRestore.Ports.Clone(), c.LastRestore.Rebuild.Clone()
 	}
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()
@@ -194,6 +196,11 @@ func cloneContainer(c cluster.Container) cluster.Container {
 		c.AttachmentsBefore = new(a.Clone())
 	}
 	return c
+}
+
+func cloneTemplate(t cluster.Template) cluster.Template {
+	t.Image = t.Image.Clone()
+	return t
 }
 
 func cloneNode(n cluster.Node) cluster.Node {

@@ -210,6 +210,74 @@ func (x *ContainerSnapshotRequest) GetNoMemory() bool {
 	return false
 }
 
+type RebuildRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Template      string                 `protobuf:"bytes,3,opt,name=template,proto3" json:"template,omitempty"` // empty: the one with the name of its present one
+	Force         bool                   `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`      // although the root has files where its image keeps data
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildRequest) Reset() {
+	*x = RebuildRequest{}
+	mi := &file_backup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildRequest) ProtoMessage() {}
+
+func (x *RebuildRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildRequest.ProtoReflect.Descriptor instead.
+func (*RebuildRequest) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RebuildRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *RebuildRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RebuildRequest) GetTemplate() string {
+	if x != nil {
+		return x.Template
+	}
+	return ""
+}
+
+func (x *RebuildRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 type Retention struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Last          uint32                 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"`
@@ -224,7 +292,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_backup_proto_msgTypes[2]
+	mi := &file_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +304,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[2]
+	mi := &file_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +317,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{2}
+	return file_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Retention) GetLast() uint32 {
@@ -309,7 +377,7 @@ type RepositoryRequest struct {
 
 func (x *RepositoryRequest) Reset() {
 	*x = RepositoryRequest{}
-	mi := &file_backup_proto_msgTypes[3]
+	mi := &file_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +389,7 @@ func (x *RepositoryRequest) String() string {
 func (*RepositoryRequest) ProtoMessage() {}
 
 func (x *RepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[3]
+	mi := &file_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +402,7 @@ func (x *RepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryRequest.ProtoReflect.Descriptor instead.
 func (*RepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{3}
+	return file_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RepositoryRequest) GetOpKey() string {
@@ -401,7 +469,7 @@ type BackupPolicyRequest struct {
 
 func (x *BackupPolicyRequest) Reset() {
 	*x = BackupPolicyRequest{}
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +481,7 @@ func (x *BackupPolicyRequest) String() string {
 func (*BackupPolicyRequest) ProtoMessage() {}
 
 func (x *BackupPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +494,7 @@ func (x *BackupPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPolicyRequest.ProtoReflect.Descriptor instead.
 func (*BackupPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{4}
+	return file_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BackupPolicyRequest) GetOpKey() string {
@@ -486,7 +554,7 @@ type ListBackupPoliciesRequest struct {
 
 func (x *ListBackupPoliciesRequest) Reset() {
 	*x = ListBackupPoliciesRequest{}
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +566,7 @@ func (x *ListBackupPoliciesRequest) String() string {
 func (*ListBackupPoliciesRequest) ProtoMessage() {}
 
 func (x *ListBackupPoliciesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +579,7 @@ func (x *ListBackupPoliciesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupPoliciesRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupPoliciesRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{5}
+	return file_backup_proto_rawDescGZIP(), []int{6}
 }
 
 type BackupPoliciesResponse struct {
@@ -523,7 +591,7 @@ type BackupPoliciesResponse struct {
 
 func (x *BackupPoliciesResponse) Reset() {
 	*x = BackupPoliciesResponse{}
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -535,7 +603,7 @@ func (x *BackupPoliciesResponse) String() string {
 func (*BackupPoliciesResponse) ProtoMessage() {}
 
 func (x *BackupPoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -548,7 +616,7 @@ func (x *BackupPoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPoliciesResponse.ProtoReflect.Descriptor instead.
 func (*BackupPoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{6}
+	return file_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackupPoliciesResponse) GetJson() []byte {
@@ -568,7 +636,7 @@ type WatchTaskRequest struct {
 
 func (x *WatchTaskRequest) Reset() {
 	*x = WatchTaskRequest{}
-	mi := &file_backup_proto_msgTypes[7]
+	mi := &file_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +648,7 @@ func (x *WatchTaskRequest) String() string {
 func (*WatchTaskRequest) ProtoMessage() {}
 
 func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[7]
+	mi := &file_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +661,7 @@ func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskRequest.ProtoReflect.Descriptor instead.
 func (*WatchTaskRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{7}
+	return file_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *WatchTaskRequest) GetName() string {
@@ -622,7 +690,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_backup_proto_msgTypes[8]
+	mi := &file_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +702,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[8]
+	mi := &file_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +715,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{8}
+	return file_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TaskStatus) GetProgress() *Progress {
@@ -684,7 +752,7 @@ type RestoreBackupRequest struct {
 
 func (x *RestoreBackupRequest) Reset() {
 	*x = RestoreBackupRequest{}
-	mi := &file_backup_proto_msgTypes[9]
+	mi := &file_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +764,7 @@ func (x *RestoreBackupRequest) String() string {
 func (*RestoreBackupRequest) ProtoMessage() {}
 
 func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[9]
+	mi := &file_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +777,7 @@ func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackupRequest.ProtoReflect.Descriptor instead.
 func (*RestoreBackupRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{9}
+	return file_backup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RestoreBackupRequest) GetPart() isRestoreBackupRequest_Part {
@@ -767,7 +835,7 @@ type CloneRequest struct {
 
 func (x *CloneRequest) Reset() {
 	*x = CloneRequest{}
-	mi := &file_backup_proto_msgTypes[10]
+	mi := &file_backup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +847,7 @@ func (x *CloneRequest) String() string {
 func (*CloneRequest) ProtoMessage() {}
 
 func (x *CloneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[10]
+	mi := &file_backup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +860,7 @@ func (x *CloneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneRequest.ProtoReflect.Descriptor instead.
 func (*CloneRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{10}
+	return file_backup_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CloneRequest) GetOpKey() string {
@@ -848,7 +916,7 @@ type NodeTask struct {
 
 func (x *NodeTask) Reset() {
 	*x = NodeTask{}
-	mi := &file_backup_proto_msgTypes[11]
+	mi := &file_backup_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +928,7 @@ func (x *NodeTask) String() string {
 func (*NodeTask) ProtoMessage() {}
 
 func (x *NodeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[11]
+	mi := &file_backup_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +941,7 @@ func (x *NodeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTask.ProtoReflect.Descriptor instead.
 func (*NodeTask) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{11}
+	return file_backup_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeTask) GetCtid() string {
@@ -903,7 +971,7 @@ type WriteBackupRequest struct {
 
 func (x *WriteBackupRequest) Reset() {
 	*x = WriteBackupRequest{}
-	mi := &file_backup_proto_msgTypes[12]
+	mi := &file_backup_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +983,7 @@ func (x *WriteBackupRequest) String() string {
 func (*WriteBackupRequest) ProtoMessage() {}
 
 func (x *WriteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[12]
+	mi := &file_backup_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +996,7 @@ func (x *WriteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteBackupRequest.ProtoReflect.Descriptor instead.
 func (*WriteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{12}
+	return file_backup_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WriteBackupRequest) GetPart() isWriteBackupRequest_Part {
@@ -985,7 +1053,7 @@ type PutSnapshotRequest struct {
 
 func (x *PutSnapshotRequest) Reset() {
 	*x = PutSnapshotRequest{}
-	mi := &file_backup_proto_msgTypes[13]
+	mi := &file_backup_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1065,7 @@ func (x *PutSnapshotRequest) String() string {
 func (*PutSnapshotRequest) ProtoMessage() {}
 
 func (x *PutSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[13]
+	mi := &file_backup_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1078,7 @@ func (x *PutSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*PutSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{13}
+	return file_backup_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PutSnapshotRequest) GetPart() isPutSnapshotRequest_Part {
@@ -1063,7 +1131,7 @@ type Written struct {
 
 func (x *Written) Reset() {
 	*x = Written{}
-	mi := &file_backup_proto_msgTypes[14]
+	mi := &file_backup_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1143,7 @@ func (x *Written) String() string {
 func (*Written) ProtoMessage() {}
 
 func (x *Written) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[14]
+	mi := &file_backup_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1156,7 @@ func (x *Written) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Written.ProtoReflect.Descriptor instead.
 func (*Written) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{14}
+	return file_backup_proto_rawDescGZIP(), []int{15}
 }
 
 // TaskReport is an agent's word on a task that is open in its container's record.
@@ -1105,7 +1173,7 @@ type TaskReport struct {
 
 func (x *TaskReport) Reset() {
 	*x = TaskReport{}
-	mi := &file_backup_proto_msgTypes[15]
+	mi := &file_backup_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1185,7 @@ func (x *TaskReport) String() string {
 func (*TaskReport) ProtoMessage() {}
 
 func (x *TaskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[15]
+	mi := &file_backup_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1198,7 @@ func (x *TaskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskReport.ProtoReflect.Descriptor instead.
 func (*TaskReport) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{15}
+	return file_backup_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TaskReport) GetCtid() string {
@@ -1182,7 +1250,7 @@ type PruneReport struct {
 
 func (x *PruneReport) Reset() {
 	*x = PruneReport{}
-	mi := &file_backup_proto_msgTypes[16]
+	mi := &file_backup_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1262,7 @@ func (x *PruneReport) String() string {
 func (*PruneReport) ProtoMessage() {}
 
 func (x *PruneReport) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[16]
+	mi := &file_backup_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1275,7 @@ func (x *PruneReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneReport.ProtoReflect.Descriptor instead.
 func (*PruneReport) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{16}
+	return file_backup_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PruneReport) GetPrune() uint64 {
@@ -1262,7 +1330,7 @@ type RestoreBackupRequest_Header struct {
 
 func (x *RestoreBackupRequest_Header) Reset() {
 	*x = RestoreBackupRequest_Header{}
-	mi := &file_backup_proto_msgTypes[17]
+	mi := &file_backup_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1342,7 @@ func (x *RestoreBackupRequest_Header) String() string {
 func (*RestoreBackupRequest_Header) ProtoMessage() {}
 
 func (x *RestoreBackupRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[17]
+	mi := &file_backup_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1355,7 @@ func (x *RestoreBackupRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackupRequest_Header.ProtoReflect.Descriptor instead.
 func (*RestoreBackupRequest_Header) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{9, 0}
+	return file_backup_proto_rawDescGZIP(), []int{10, 0}
 }
 
 func (x *RestoreBackupRequest_Header) GetOpKey() string {
@@ -1364,7 +1432,7 @@ type PutSnapshotRequest_Header struct {
 
 func (x *PutSnapshotRequest_Header) Reset() {
 	*x = PutSnapshotRequest_Header{}
-	mi := &file_backup_proto_msgTypes[18]
+	mi := &file_backup_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1444,7 @@ func (x *PutSnapshotRequest_Header) String() string {
 func (*PutSnapshotRequest_Header) ProtoMessage() {}
 
 func (x *PutSnapshotRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[18]
+	mi := &file_backup_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1457,7 @@ func (x *PutSnapshotRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnapshotRequest_Header.ProtoReflect.Descriptor instead.
 func (*PutSnapshotRequest_Header) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{13, 0}
+	return file_backup_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *PutSnapshotRequest_Header) GetMigration() string {
@@ -1427,7 +1495,12 @@ const file_backup_proto_rawDesc = "" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12\x16\n" +
 	"\x06memory\x18\x05 \x01(\bR\x06memory\x12\x1b\n" +
-	"\tno_memory\x18\x06 \x01(\bR\bnoMemory\"\x97\x01\n" +
+	"\tno_memory\x18\x06 \x01(\bR\bnoMemory\"m\n" +
+	"\x0eRebuildRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\btemplate\x18\x03 \x01(\tR\btemplate\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"\x97\x01\n" +
 	"\tRetention\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\rR\x04last\x12\x16\n" +
 	"\x06hourly\x18\x02 \x01(\rR\x06hourly\x12\x14\n" +
@@ -1539,40 +1612,41 @@ func file_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_backup_proto_goTypes = []any{
 	(LockWait)(0),                       // 0: vz.v1.LockWait
 	(*TaskRequest)(nil),                 // 1: vz.v1.TaskRequest
 	(*ContainerSnapshotRequest)(nil),    // 2: vz.v1.ContainerSnapshotRequest
-	(*Retention)(nil),                   // 3: vz.v1.Retention
-	(*RepositoryRequest)(nil),           // 4: vz.v1.RepositoryRequest
-	(*BackupPolicyRequest)(nil),         // 5: vz.v1.BackupPolicyRequest
-	(*ListBackupPoliciesRequest)(nil),   // 6: vz.v1.ListBackupPoliciesRequest
-	(*BackupPoliciesResponse)(nil),      // 7: vz.v1.BackupPoliciesResponse
-	(*WatchTaskRequest)(nil),            // 8: vz.v1.WatchTaskRequest
-	(*TaskStatus)(nil),                  // 9: vz.v1.TaskStatus
-	(*RestoreBackupRequest)(nil),        // 10: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                // 11: vz.v1.CloneRequest
-	(*NodeTask)(nil),                    // 12: vz.v1.NodeTask
-	(*WriteBackupRequest)(nil),          // 13: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),          // 14: vz.v1.PutSnapshotRequest
-	(*Written)(nil),                     // 15: vz.v1.Written
-	(*TaskReport)(nil),                  // 16: vz.v1.TaskReport
-	(*PruneReport)(nil),                 // 17: vz.v1.PruneReport
-	(*RestoreBackupRequest_Header)(nil), // 18: vz.v1.RestoreBackupRequest.Header
-	(*PutSnapshotRequest_Header)(nil),   // 19: vz.v1.PutSnapshotRequest.Header
-	(*Progress)(nil),                    // 20: vz.v1.Progress
+	(*RebuildRequest)(nil),              // 3: vz.v1.RebuildRequest
+	(*Retention)(nil),                   // 4: vz.v1.Retention
+	(*RepositoryRequest)(nil),           // 5: vz.v1.RepositoryRequest
+	(*BackupPolicyRequest)(nil),         // 6: vz.v1.BackupPolicyRequest
+	(*ListBackupPoliciesRequest)(nil),   // 7: vz.v1.ListBackupPoliciesRequest
+	(*BackupPoliciesResponse)(nil),      // 8: vz.v1.BackupPoliciesResponse
+	(*WatchTaskRequest)(nil),            // 9: vz.v1.WatchTaskRequest
+	(*TaskStatus)(nil),                  // 10: vz.v1.TaskStatus
+	(*RestoreBackupRequest)(nil),        // 11: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                // 12: vz.v1.CloneRequest
+	(*NodeTask)(nil),                    // 13: vz.v1.NodeTask
+	(*WriteBackupRequest)(nil),          // 14: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),          // 15: vz.v1.PutSnapshotRequest
+	(*Written)(nil),                     // 16: vz.v1.Written
+	(*TaskReport)(nil),                  // 17: vz.v1.TaskReport
+	(*PruneReport)(nil),                 // 18: vz.v1.PruneReport
+	(*RestoreBackupRequest_Header)(nil), // 19: vz.v1.RestoreBackupRequest.Header
+	(*PutSnapshotRequest_Header)(nil),   // 20: vz.v1.PutSnapshotRequest.Header
+	(*Progress)(nil),                    // 21: vz.v1.Progress
 }
 var file_backup_proto_depIdxs = []int32{
-	3,  // 0: vz.v1.RepositoryRequest.keep:type_name -> vz.v1.Retention
-	3,  // 1: vz.v1.BackupPolicyRequest.keep:type_name -> vz.v1.Retention
-	20, // 2: vz.v1.TaskStatus.progress:type_name -> vz.v1.Progress
-	18, // 3: vz.v1.RestoreBackupRequest.header:type_name -> vz.v1.RestoreBackupRequest.Header
-	12, // 4: vz.v1.WriteBackupRequest.task:type_name -> vz.v1.NodeTask
-	19, // 5: vz.v1.PutSnapshotRequest.header:type_name -> vz.v1.PutSnapshotRequest.Header
-	20, // 6: vz.v1.TaskReport.progress:type_name -> vz.v1.Progress
+	4,  // 0: vz.v1.RepositoryRequest.keep:type_name -> vz.v1.Retention
+	4,  // 1: vz.v1.BackupPolicyRequest.keep:type_name -> vz.v1.Retention
+	21, // 2: vz.v1.TaskStatus.progress:type_name -> vz.v1.Progress
+	19, // 3: vz.v1.RestoreBackupRequest.header:type_name -> vz.v1.RestoreBackupRequest.Header
+	13, // 4: vz.v1.WriteBackupRequest.task:type_name -> vz.v1.NodeTask
+	20, // 5: vz.v1.PutSnapshotRequest.header:type_name -> vz.v1.PutSnapshotRequest.Header
+	21, // 6: vz.v1.TaskReport.progress:type_name -> vz.v1.Progress
 	0,  // 7: vz.v1.TaskReport.lock_wait:type_name -> vz.v1.LockWait
-	20, // 8: vz.v1.PruneReport.progress:type_name -> vz.v1.Progress
+	21, // 8: vz.v1.PruneReport.progress:type_name -> vz.v1.Progress
 	0,  // 9: vz.v1.PruneReport.lock_wait:type_name -> vz.v1.LockWait
 	10, // [10:10] is the sub-list for method output_type
 	10, // [10:10] is the sub-list for method input_type
@@ -1587,15 +1661,15 @@ func file_backup_proto_init() {
 		return
 	}
 	file_common_proto_init()
-	file_backup_proto_msgTypes[9].OneofWrappers = []any{
+	file_backup_proto_msgTypes[10].OneofWrappers = []any{
 		(*RestoreBackupRequest_Header_)(nil),
 		(*RestoreBackupRequest_Data)(nil),
 	}
-	file_backup_proto_msgTypes[12].OneofWrappers = []any{
+	file_backup_proto_msgTypes[13].OneofWrappers = []any{
 		(*WriteBackupRequest_Task)(nil),
 		(*WriteBackupRequest_Data)(nil),
 	}
-	file_backup_proto_msgTypes[13].OneofWrappers = []any{
+	file_backup_proto_msgTypes[14].OneofWrappers = []any{
 		(*PutSnapshotRequest_Header_)(nil),
 		(*PutSnapshotRequest_Data)(nil),
 	}
@@ -1605,7 +1679,7 @@ func file_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

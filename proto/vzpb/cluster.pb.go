@@ -2844,6 +2844,7 @@ type ConsoleLogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	MaxBytes      uint64                 `protobuf:"varint,2,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	After         string                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"` // the cursor of an earlier answer: return what has followed, from its beginning
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2892,9 +2893,18 @@ func (x *ConsoleLogRequest) GetMaxBytes() uint64 {
 	return 0
 }
 
+func (x *ConsoleLogRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
 type ConsoleLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // the end of data, on any node that the container moves to. Empty from an agent or master before store format 6
+	Gap           bool                   `protobuf:"varint,3,opt,name=gap,proto3" json:"gap,omitempty"`      // the log no longer has the place of `after`, so output may be missing before data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2934,6 +2944,20 @@ func (x *ConsoleLogResponse) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *ConsoleLogResponse) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ConsoleLogResponse) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
 }
 
 type CheckContainerRequest struct {
@@ -5838,7 +5862,8 @@ type ImportTemplateRequest_Header struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Size          uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"` // bytes
+	Size          uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`                           // bytes
+	ImageJson     []byte                 `protobuf:"bytes,4,opt,name=image_json,json=imageJson,proto3" json:"image_json,omitempty"` // cluster.Image, if it was made from one. Dropped before store format 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5892,6 +5917,13 @@ func (x *ImportTemplateRequest_Header) GetSize() uint64 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *ImportTemplateRequest_Header) GetImageJson() []byte {
+	if x != nil {
+		return x.ImageJson
+	}
+	return nil
 }
 
 type ExecRequest_Start struct {
@@ -6139,14 +6171,16 @@ const file_cluster_proto_rawDesc = "" +
 	"\x15RemoveTemplateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
-	"\x16RemoveTemplateResponse\"\xbd\x01\n" +
+	"\x16RemoveTemplateResponse\"\xdc\x01\n" +
 	"\x15ImportTemplateRequest\x12=\n" +
 	"\x06header\x18\x01 \x01(\v2#.vz.v1.ImportTemplateRequest.HeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1aG\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1af\n" +
 	"\x06Header\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x1d\n" +
+	"\n" +
+	"image_json\x18\x04 \x01(\fR\timageJsonB\x06\n" +
 	"\x04part\"\xd2\x02\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
@@ -6242,12 +6276,15 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06stdout\x18\x01 \x01(\fH\x00R\x06stdout\x12\x18\n" +
 	"\x06stderr\x18\x02 \x01(\fH\x00R\x06stderr\x12\x1d\n" +
 	"\texit_code\x18\x03 \x01(\x05H\x00R\bexitCodeB\x06\n" +
-	"\x04part\"D\n" +
+	"\x04part\"Z\n" +
 	"\x11ConsoleLogRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
-	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\"(\n" +
+	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\"R\n" +
 	"\x12ConsoleLogResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\";\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x10\n" +
+	"\x03gap\x18\x03 \x01(\bR\x03gap\";\n" +
 	"\x15CheckContainerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"W\n" +
@@ -6428,7 +6465,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x8em\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x94n\n" +
 	"\aCluster\x12C\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\f\xea\xe0\x18\b\b\x01\x10\x010\x01`\x01\x12J\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\n" +
@@ -6477,7 +6514,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\x10SuspendContainer\x12\x12.vz.v1.TaskRequest\x1a\x18.vz.v1.ContainerResponse\"/\xea\xe0\x18\f\b\x020\x02:\x04nameP\x01\xf2\xe0\x18\x1b\b\x01\x10\t\"\x15suspend the container\x12\x91\x01\n" +
 	"\x17CreateContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\";\xea\xe0\x18\x1c\b\x020\x02:\x04nameB\bsnapshotB\x06memory\xf2\xe0\x18\x17\b\x01\x10\t\"\x11create a snapshot\x12\x96\x01\n" +
 	"\x18RestoreContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"?\xea\xe0\x18\x1f\b\x020\x02:\x04nameB\bsnapshotB\tno_memory\xf2\xe0\x18\x18\b\x01\x10\t\"\x12restore a snapshot\x12\x89\x01\n" +
-	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"3\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\xf2\xe0\x18\x17\b\x01\x10\x01\"\x11delete a snapshot\x12u\n" +
+	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"3\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\xf2\xe0\x18\x17\b\x01\x10\x01\"\x11delete a snapshot\x12\x83\x01\n" +
+	"\x10RebuildContainer\x12\x15.vz.v1.RebuildRequest\x1a\x18.vz.v1.ContainerResponse\">\xea\xe0\x18\x1b\b\x020\x02:\x04nameB\btemplateB\x05force\xf2\xe0\x18\x1b\b\x01\x10\t\"\x15rebuild the container\x12u\n" +
 	"\fDeleteVolume\x12\x1a.vz.v1.DeleteVolumeRequest\x1a\x18.vz.v1.ContainerResponse\"/\xea\xe0\x18\x12\b\x020\x02:\x04nameB\x06volume\xf2\xe0\x18\x15\b\x01\x10\t\"\x0fdelete a volume\x12s\n" +
 	"\n" +
 	"MoveVolume\x12\x18.vz.v1.MoveVolumeRequest\x1a\x18.vz.v1.ContainerResponse\"1\xea\xe0\x18\x16\b\x020\x02:\x04nameB\x06volumeB\x02to\xf2\xe0\x18\x13\b\x01\x10\t\"\rmove a volume\x12\x83\x01\n" +
@@ -6742,63 +6780,64 @@ var file_cluster_proto_goTypes = []any{
 	(*ControlRollingRequest)(nil),        // 124: vz.v1.ControlRollingRequest
 	(*TaskRequest)(nil),                  // 125: vz.v1.TaskRequest
 	(*ContainerSnapshotRequest)(nil),     // 126: vz.v1.ContainerSnapshotRequest
-	(*BackupPolicyRequest)(nil),          // 127: vz.v1.BackupPolicyRequest
-	(*ListBackupPoliciesRequest)(nil),    // 128: vz.v1.ListBackupPoliciesRequest
-	(*BackupQuery)(nil),                  // 129: vz.v1.BackupQuery
-	(*RestoreStoredRequest)(nil),         // 130: vz.v1.RestoreStoredRequest
-	(*PlanRecoveryRequest)(nil),          // 131: vz.v1.PlanRecoveryRequest
-	(*RecoverNodeRequest)(nil),           // 132: vz.v1.RecoverNodeRequest
-	(*SetNotifyTargetRequest)(nil),       // 133: vz.v1.SetNotifyTargetRequest
-	(*RemoveNotifyTargetRequest)(nil),    // 134: vz.v1.RemoveNotifyTargetRequest
-	(*TestNotifyTargetRequest)(nil),      // 135: vz.v1.TestNotifyTargetRequest
-	(*ListNotifyTargetsRequest)(nil),     // 136: vz.v1.ListNotifyTargetsRequest
-	(*WatchTaskRequest)(nil),             // 137: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 138: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 139: vz.v1.CloneRequest
-	(*FailoverRequest)(nil),              // 140: vz.v1.FailoverRequest
-	(*ListCopiesRequest)(nil),            // 141: vz.v1.ListCopiesRequest
-	(*AdoptRequest)(nil),                 // 142: vz.v1.AdoptRequest
-	(*DropKeptRequest)(nil),              // 143: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),     // 144: vz.v1.PrepareEvacuationRequest
-	(*AddUserRequest)(nil),               // 145: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 146: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 147: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 148: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 149: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 150: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 151: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 152: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 153: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 154: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 155: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 156: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 157: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 158: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 159: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 160: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 161: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 162: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 163: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 164: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 165: vz.v1.RollingResponse
-	(*BackupPoliciesResponse)(nil),       // 166: vz.v1.BackupPoliciesResponse
-	(*ListBackupsResponse)(nil),          // 167: vz.v1.ListBackupsResponse
-	(*BackupResponse)(nil),               // 168: vz.v1.BackupResponse
-	(*PlanRecoveryResponse)(nil),         // 169: vz.v1.PlanRecoveryResponse
-	(*NotifyTargetsResponse)(nil),        // 170: vz.v1.NotifyTargetsResponse
-	(*TaskStatus)(nil),                   // 171: vz.v1.TaskStatus
-	(*ListCopiesResponse)(nil),           // 172: vz.v1.ListCopiesResponse
-	(*PrepareEvacuationResponse)(nil),    // 173: vz.v1.PrepareEvacuationResponse
-	(*UserResponse)(nil),                 // 174: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 175: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 176: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 177: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 178: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 179: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 180: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 181: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 182: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 183: vz.v1.GetUsageHistoryResponse
+	(*RebuildRequest)(nil),               // 127: vz.v1.RebuildRequest
+	(*BackupPolicyRequest)(nil),          // 128: vz.v1.BackupPolicyRequest
+	(*ListBackupPoliciesRequest)(nil),    // 129: vz.v1.ListBackupPoliciesRequest
+	(*BackupQuery)(nil),                  // 130: vz.v1.BackupQuery
+	(*RestoreStoredRequest)(nil),         // 131: vz.v1.RestoreStoredRequest
+	(*PlanRecoveryRequest)(nil),          // 132: vz.v1.PlanRecoveryRequest
+	(*RecoverNodeRequest)(nil),           // 133: vz.v1.RecoverNodeRequest
+	(*SetNotifyTargetRequest)(nil),       // 134: vz.v1.SetNotifyTargetRequest
+	(*RemoveNotifyTargetRequest)(nil),    // 135: vz.v1.RemoveNotifyTargetRequest
+	(*TestNotifyTargetRequest)(nil),      // 136: vz.v1.TestNotifyTargetRequest
+	(*ListNotifyTargetsRequest)(nil),     // 137: vz.v1.ListNotifyTargetsRequest
+	(*WatchTaskRequest)(nil),             // 138: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 139: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 140: vz.v1.CloneRequest
+	(*FailoverRequest)(nil),              // 141: vz.v1.FailoverRequest
+	(*ListCopiesRequest)(nil),            // 142: vz.v1.ListCopiesRequest
+	(*AdoptRequest)(nil),                 // 143: vz.v1.AdoptRequest
+	(*DropKeptRequest)(nil),              // 144: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 145: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 146: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 147: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 148: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 149: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 150: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 151: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 152: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 153: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 154: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 155: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 156: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 157: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 158: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 159: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 160: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 161: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 162: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 163: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 164: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 165: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 166: vz.v1.RollingResponse
+	(*BackupPoliciesResponse)(nil),       // 167: vz.v1.BackupPoliciesResponse
+	(*ListBackupsResponse)(nil),          // 168: vz.v1.ListBackupsResponse
+	(*BackupResponse)(nil),               // 169: vz.v1.BackupResponse
+	(*PlanRecoveryResponse)(nil),         // 170: vz.v1.PlanRecoveryResponse
+	(*NotifyTargetsResponse)(nil),        // 171: vz.v1.NotifyTargetsResponse
+	(*TaskStatus)(nil),                   // 172: vz.v1.TaskStatus
+	(*ListCopiesResponse)(nil),           // 173: vz.v1.ListCopiesResponse
+	(*PrepareEvacuationResponse)(nil),    // 174: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 175: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 176: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 177: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 178: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 179: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 180: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 181: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 182: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 183: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 184: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -6857,221 +6896,223 @@ var file_cluster_proto_depIdxs = []int32{
 	126, // 53: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
 	126, // 54: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
 	126, // 55: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	41,  // 56: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
-	42,  // 57: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
-	109, // 58: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	109, // 59: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	127, // 60: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
-	128, // 61: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
-	129, // 62: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
-	129, // 63: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
-	130, // 64: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
-	131, // 65: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
-	132, // 66: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
-	133, // 67: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
-	134, // 68: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
-	135, // 69: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
-	136, // 70: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
-	125, // 71: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	137, // 72: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	125, // 73: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	138, // 74: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	139, // 75: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	45,  // 76: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	47,  // 77: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	49,  // 78: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	49,  // 79: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
-	51,  // 80: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	53,  // 81: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 82: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 83: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 84: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 85: vz.v1.Cluster.RunBatch:input_type -> vz.v1.RunBatchRequest
-	8,   // 86: vz.v1.Cluster.WatchBatch:input_type -> vz.v1.WatchBatchRequest
-	10,  // 87: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	11,  // 88: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	13,  // 89: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	14,  // 90: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	16,  // 91: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
-	17,  // 92: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
-	19,  // 93: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	54,  // 94: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	56,  // 95: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	58,  // 96: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	60,  // 97: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	61,  // 98: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	63,  // 99: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	65,  // 100: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	140, // 101: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
-	141, // 102: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
-	142, // 103: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
-	143, // 104: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
-	144, // 105: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
-	86,  // 106: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	87,  // 107: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	67,  // 108: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	145, // 109: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	146, // 110: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	147, // 111: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	148, // 112: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	149, // 113: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	150, // 114: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	151, // 115: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	152, // 116: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	153, // 117: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	154, // 118: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	155, // 119: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	155, // 120: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	69,  // 121: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	71,  // 122: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	73,  // 123: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	75,  // 124: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	77,  // 125: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	79,  // 126: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	80,  // 127: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	81,  // 128: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	83,  // 129: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	156, // 130: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	157, // 131: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	157, // 132: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	84,  // 133: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	89,  // 134: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	33,  // 135: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	90,  // 136: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	92,  // 137: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	92,  // 138: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	94,  // 139: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
-	95,  // 140: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
-	97,  // 141: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	98,  // 142: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	100, // 143: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	101, // 144: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	22,  // 145: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	24,  // 146: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	25,  // 147: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	158, // 148: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	159, // 149: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	158, // 150: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	160, // 151: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	161, // 152: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	162, // 153: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	163, // 154: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	164, // 155: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	164, // 156: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	164, // 157: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	164, // 158: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	164, // 159: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	165, // 160: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	165, // 161: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
-	165, // 162: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	165, // 163: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	28,  // 164: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	29,  // 165: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	31,  // 166: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	34,  // 167: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 168: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	34,  // 169: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 170: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 171: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 172: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 173: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 174: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	44,  // 175: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	34,  // 176: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 177: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 178: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 179: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 180: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 181: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 182: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	34,  // 183: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	166, // 184: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	166, // 185: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	167, // 186: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	168, // 187: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	34,  // 188: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	169, // 189: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
-	9,   // 190: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
-	170, // 191: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	170, // 192: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	170, // 193: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	170, // 194: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	34,  // 195: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	171, // 196: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	171, // 197: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	34,  // 198: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	171, // 199: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	46,  // 200: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	48,  // 201: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	50,  // 202: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	50,  // 203: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	52,  // 204: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	50,  // 205: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 206: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 207: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 208: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 209: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
-	9,   // 210: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
-	12,  // 211: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 212: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	15,  // 213: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 214: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	18,  // 215: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	18,  // 216: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	20,  // 217: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	55,  // 218: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	57,  // 219: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	59,  // 220: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	59,  // 221: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	62,  // 222: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	64,  // 223: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	66,  // 224: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	34,  // 225: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	172, // 226: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
-	34,  // 227: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 228: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	173, // 229: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	88,  // 230: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	88,  // 231: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	68,  // 232: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	174, // 233: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	174, // 234: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	174, // 235: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	175, // 236: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	176, // 237: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	177, // 238: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	178, // 239: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	179, // 240: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	177, // 241: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	180, // 242: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	181, // 243: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	181, // 244: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	70,  // 245: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	72,  // 246: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	74,  // 247: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	76,  // 248: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	78,  // 249: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 250: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 251: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	82,  // 252: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	82,  // 253: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	182, // 254: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	183, // 255: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	183, // 256: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	85,  // 257: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	25,  // 258: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	36,  // 259: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	91,  // 260: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	93,  // 261: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	93,  // 262: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	96,  // 263: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
-	96,  // 264: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
-	99,  // 265: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	99,  // 266: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 267: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	102, // 268: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	145, // [145:269] is the sub-list for method output_type
-	21,  // [21:145] is the sub-list for method input_type
+	127, // 56: vz.v1.Cluster.RebuildContainer:input_type -> vz.v1.RebuildRequest
+	41,  // 57: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
+	42,  // 58: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
+	109, // 59: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	109, // 60: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	128, // 61: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
+	129, // 62: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
+	130, // 63: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
+	130, // 64: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
+	131, // 65: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
+	132, // 66: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
+	133, // 67: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
+	134, // 68: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
+	135, // 69: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
+	136, // 70: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
+	137, // 71: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
+	125, // 72: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	138, // 73: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	125, // 74: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	139, // 75: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	140, // 76: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	45,  // 77: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	47,  // 78: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	49,  // 79: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	49,  // 80: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
+	51,  // 81: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	53,  // 82: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 83: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 84: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 85: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 86: vz.v1.Cluster.RunBatch:input_type -> vz.v1.RunBatchRequest
+	8,   // 87: vz.v1.Cluster.WatchBatch:input_type -> vz.v1.WatchBatchRequest
+	10,  // 88: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	11,  // 89: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	13,  // 90: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	14,  // 91: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	16,  // 92: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	17,  // 93: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	19,  // 94: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	54,  // 95: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	56,  // 96: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	58,  // 97: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	60,  // 98: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	61,  // 99: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	63,  // 100: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	65,  // 101: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	141, // 102: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
+	142, // 103: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
+	143, // 104: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
+	144, // 105: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	145, // 106: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	86,  // 107: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	87,  // 108: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	67,  // 109: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	146, // 110: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	147, // 111: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	148, // 112: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	149, // 113: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	150, // 114: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	151, // 115: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	152, // 116: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	153, // 117: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	154, // 118: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	155, // 119: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	156, // 120: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	156, // 121: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	69,  // 122: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	71,  // 123: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	73,  // 124: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	75,  // 125: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	77,  // 126: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	79,  // 127: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	80,  // 128: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	81,  // 129: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	83,  // 130: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	157, // 131: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	158, // 132: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	158, // 133: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	84,  // 134: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	89,  // 135: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	33,  // 136: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	90,  // 137: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	92,  // 138: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	92,  // 139: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	94,  // 140: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
+	95,  // 141: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
+	97,  // 142: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	98,  // 143: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	100, // 144: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	101, // 145: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	22,  // 146: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	24,  // 147: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	25,  // 148: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	159, // 149: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	160, // 150: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	159, // 151: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	161, // 152: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	162, // 153: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	163, // 154: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	164, // 155: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	165, // 156: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	165, // 157: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	165, // 158: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	165, // 159: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	165, // 160: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	166, // 161: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	166, // 162: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
+	166, // 163: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	166, // 164: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	28,  // 165: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	29,  // 166: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	31,  // 167: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	34,  // 168: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 169: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	34,  // 170: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 171: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 172: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 173: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 174: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 175: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	44,  // 176: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	34,  // 177: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 178: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 179: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 180: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 181: vz.v1.Cluster.RebuildContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 182: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 183: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 184: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	34,  // 185: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	167, // 186: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	167, // 187: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	168, // 188: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	169, // 189: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	34,  // 190: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	170, // 191: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	9,   // 192: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
+	171, // 193: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	171, // 194: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	171, // 195: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	171, // 196: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	34,  // 197: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	172, // 198: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	172, // 199: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	34,  // 200: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	172, // 201: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	46,  // 202: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	48,  // 203: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	50,  // 204: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	50,  // 205: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	52,  // 206: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	50,  // 207: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 208: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 209: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 210: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 211: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
+	9,   // 212: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
+	12,  // 213: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 214: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	15,  // 215: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 216: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	18,  // 217: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	18,  // 218: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	20,  // 219: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	55,  // 220: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	57,  // 221: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	59,  // 222: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	59,  // 223: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	62,  // 224: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	64,  // 225: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	66,  // 226: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	34,  // 227: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	173, // 228: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
+	34,  // 229: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 230: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	174, // 231: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	88,  // 232: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	88,  // 233: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	68,  // 234: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	175, // 235: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	175, // 236: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	175, // 237: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	176, // 238: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	177, // 239: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	178, // 240: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	179, // 241: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	180, // 242: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	178, // 243: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	181, // 244: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	182, // 245: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	182, // 246: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	70,  // 247: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	72,  // 248: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	74,  // 249: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	76,  // 250: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	78,  // 251: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 252: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 253: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	82,  // 254: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	82,  // 255: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	183, // 256: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	184, // 257: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	184, // 258: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	85,  // 259: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	25,  // 260: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	36,  // 261: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	91,  // 262: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	93,  // 263: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	93,  // 264: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	96,  // 265: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
+	96,  // 266: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
+	99,  // 267: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	99,  // 268: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 269: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	102, // 270: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	146, // [146:271] is the sub-list for method output_type
+	21,  // [21:146] is the sub-list for method input_type
 	21,  // [21:21] is the sub-list for extension type_name
 	21,  // [21:21] is the sub-list for extension extendee
 	0,   // [0:21] is the sub-list for field type_name

@@ -63,6 +63,7 @@ const (
 	Cluster_CreateContainerSnapshot_FullMethodName  = "/vz.v1.Cluster/CreateContainerSnapshot"
 	Cluster_RestoreContainerSnapshot_FullMethodName = "/vz.v1.Cluster/RestoreContainerSnapshot"
 	Cluster_DeleteContainerSnapshot_FullMethodName  = "/vz.v1.Cluster/DeleteContainerSnapshot"
+	Cluster_RebuildContainer_FullMethodName         = "/vz.v1.Cluster/RebuildContainer"
 	Cluster_DeleteVolume_FullMethodName             = "/vz.v1.Cluster/DeleteVolume"
 	Cluster_MoveVolume_FullMethodName               = "/vz.v1.Cluster/MoveVolume"
 	Cluster_BackupToRepository_FullMethodName       = "/vz.v1.Cluster/BackupToRepository"
@@ -211,6 +212,8 @@ type ClusterClient interface {
 	CreateContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	RestoreContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	DeleteContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// RebuildContainer opens a task that makes the root anew from a template. Restoring the snapshot cluster.UndoSnapshot undoes it.
+	RebuildContainer(ctx context.Context, in *RebuildRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// DeleteVolume opens a task that deletes a volume of a stopped container. SetContainer adds, changes and detaches volumes.
 	DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// MoveVolume gives a volume of a stopped container to another one on its node. It answers with the receiver, whose task copies
@@ -750,6 +753,16 @@ func (c *clusterClient) DeleteContainerSnapshot(ctx context.Context, in *Contain
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ContainerResponse)
 	err := c.cc.Invoke(ctx, Cluster_DeleteContainerSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RebuildContainer(ctx context.Context, in *RebuildRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_RebuildContainer_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1778,6 +1791,8 @@ type ClusterServer interface {
 	CreateContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
 	RestoreContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
 	DeleteContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
+	// RebuildContainer opens a task that makes the root anew from a template. Restoring the snapshot cluster.UndoSnapshot undoes it.
+	RebuildContainer(context.Context, *RebuildRequest) (*ContainerResponse, error)
 	// DeleteVolume opens a task that deletes a volume of a stopped container. SetContainer adds, changes and detaches volumes.
 	DeleteVolume(context.Context, *DeleteVolumeRequest) (*ContainerResponse, error)
 	// MoveVolume gives a volume of a stopped container to another one on its node. It answers with the receiver, whose task copies
@@ -2062,6 +2077,9 @@ func (UnimplementedClusterServer) RestoreContainerSnapshot(context.Context, *Con
 }
 func (UnimplementedClusterServer) DeleteContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteContainerSnapshot not implemented")
+}
+func (UnimplementedClusterServer) RebuildContainer(context.Context, *RebuildRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RebuildContainer not implemented")
 }
 func (UnimplementedClusterServer) DeleteVolume(context.Context, *DeleteVolumeRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteVolume not implemented")
@@ -2948,6 +2966,24 @@ func _Cluster_DeleteContainerSnapshot_Handler(srv interface{}, ctx context.Conte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).DeleteContainerSnapshot(ctx, req.(*ContainerSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RebuildContainer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebuildRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RebuildContainer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RebuildContainer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RebuildContainer(ctx, req.(*RebuildRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -4621,6 +4657,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteContainerSnapshot",
 			Handler:    _Cluster_DeleteContainerSnapshot_Handler,
+		},
+		{
+			MethodName: "RebuildContainer",
+			Handler:    _Cluster_RebuildContainer_Handler,
 		},
 		{
 			MethodName: "DeleteVolume",

@@ -26,11 +26,12 @@ const (
 type CheckStartRequest_Part int32
 
 const (
-	CheckStartRequest_OWN      CheckStartRequest_Part = 0 // all that the node can tell of a container whose files it has
-	CheckStartRequest_INIT     CheckStartRequest_Part = 1 // only that those have an init
-	CheckStartRequest_NETWORKS CheckStartRequest_Part = 2 // what the target of a live migration checks before any file arrives
-	CheckStartRequest_TRIAL    CheckStartRequest_Part = 3 // the same for any other migration: a start without the files, which ends before init
-	CheckStartRequest_BINDS    CheckStartRequest_Part = 4 // only that the directories of its bind mounts can be mounted, without which it cannot be created
+	CheckStartRequest_OWN         CheckStartRequest_Part = 0 // all that the node can tell of a container whose files it has
+	CheckStartRequest_INIT        CheckStartRequest_Part = 1 // only that those have an init
+	CheckStartRequest_NETWORKS    CheckStartRequest_Part = 2 // what the target of a live migration checks before any file arrives
+	CheckStartRequest_TRIAL       CheckStartRequest_Part = 3 // the same for any other migration: a start without the files, which ends before init
+	CheckStartRequest_BINDS       CheckStartRequest_Part = 4 // only that the directories of its bind mounts can be mounted, without which it cannot be created
+	CheckStartRequest_APPLICATION CheckStartRequest_Part = 5 // only that the template of a new application container has its program and its user; any node with the template can tell
 )
 
 // Enum value maps for CheckStartRequest_Part.
@@ -41,13 +42,15 @@ var (
 		2: "NETWORKS",
 		3: "TRIAL",
 		4: "BINDS",
+		5: "APPLICATION",
 	}
 	CheckStartRequest_Part_value = map[string]int32{
-		"OWN":      0,
-		"INIT":     1,
-		"NETWORKS": 2,
-		"TRIAL":    3,
-		"BINDS":    4,
+		"OWN":         0,
+		"INIT":        1,
+		"NETWORKS":    2,
+		"TRIAL":       3,
+		"BINDS":       4,
+		"APPLICATION": 5,
 	}
 )
 
@@ -621,17 +624,18 @@ const file_node_proto_rawDesc = "" +
 	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"A\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x18\n" +
-	"\awarning\x18\x02 \x01(\tR\awarning\"\xcf\x01\n" +
+	"\awarning\x18\x02 \x01(\tR\awarning\"\xe0\x01\n" +
 	"\x11CheckStartRequest\x12%\n" +
 	"\x0econtainer_json\x18\x01 \x01(\fR\rcontainerJson\x121\n" +
 	"\x04part\x18\x02 \x01(\x0e2\x1d.vz.v1.CheckStartRequest.PartR\x04part\x12!\n" +
-	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"=\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"N\n" +
 	"\x04Part\x12\a\n" +
 	"\x03OWN\x10\x00\x12\b\n" +
 	"\x04INIT\x10\x01\x12\f\n" +
 	"\bNETWORKS\x10\x02\x12\t\n" +
 	"\x05TRIAL\x10\x03\x12\t\n" +
-	"\x05BINDS\x10\x04\"\x14\n" +
+	"\x05BINDS\x10\x04\x12\x0f\n" +
+	"\vAPPLICATION\x10\x05\"\x14\n" +
 	"\x12CheckStartResponse\"*\n" +
 	"\x12SurveyPathsRequest\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\")\n" +

@@ -39,7 +39,7 @@ export const start = async (c: Stored) =>
 export const stop = async (c: Stored, force: boolean) =>
   settled(await ok(api.POST("/v1/containers/{container}/stop", { ...onContainer(c.ctid), body: { force } })));
 
-export const taskName = (t: Schema["Task"]) => (t.source ? "restore" : t.kind);
+export const taskName = (t: Schema["Task"]) => (t.source ? "restore" : t.rebuild ? "rebuild" : t.kind);
 
 /** Waits for the task that the order has opened, and returns `success` with the task's warning. */
 export async function finished(ordered: Stored, success: string): Promise<string> {

@@ -4,16 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // The files that identify a container image.
@@ -60,6 +63,17 @@ func (r *reader) flatten(kind string) (string, error) {
 	}
 	if len(layers) > maxLayers {
 		return "", fmt.Errorf("it has %d layers, and the limit is %d", len(layers), maxLayers)
+	}
+	id, err := image.ConfigName()
+	if err != nil {
+		return "", damaged(err)
+	}
+	c := config.Config
+	r.Image = &cluster.Image{ID: id.String(), Entrypoint: c.Entrypoint, Command: c.Cmd, Env: c.Env, User: c.User, WorkDir: c.WorkingDir,
+		StopSignal: c.StopSignal, Volumes: slices.Sorted(maps.Keys(c.Volumes))}
+	if r.Image.Validate() != nil {
+		r.Image = nil
+		r.warn("the image's entrypoint and variables are left out: they have more than %d KiB", cluster.MaxImageConfig>>10)
 	}
 	return r.spoolTar(false, merge(layers))
 }

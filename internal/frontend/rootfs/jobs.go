@@ -31,6 +31,7 @@ type state struct {
 	Native   bool               // nodes read Source as it is
 	Accounts map[account]uint32 // the names in ACLs that no owner has before them
 	Warnings []string
+	Image    *cluster.Image
 }
 
 // pass asks for a further one over a source.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Options say how a root is read.
@@ -87,6 +88,9 @@ func (r *Root) MapIDs(f func(id uint32, group bool) uint32) { r.ids = f }
 
 // HasInit tells whether the root has /sbin/init.
 func (r *Root) HasInit() bool { return r.state.Init }
+
+// Image returns how the root asks to be run; nil unless it is that of a container image.
+func (r *Root) Image() *cluster.Image { return r.state.Image.Clone() }
 
 // Size is the size of its files together without their holes, in bytes.
 func (r *Root) Size() int64 { return r.state.Bytes }

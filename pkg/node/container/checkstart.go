@@ -14,9 +14,14 @@ import (
 )
 
 var (
-	_ inventory.StartChecker = records{}
-	_ inventory.RoomKeeper   = records{}
+	_ inventory.StartChecker  = records{}
+	_ inventory.RoomKeeper    = records{}
+	_ inventory.ConsoleReader = records{}
 )
+
+func (k records) ReadConsole(ctid, after string, limit int64) (*vzpb.ConsoleLogResponse, error) {
+	return k.r.consoles.Read(ctid, after, limit)
+}
 
 func (k records) CheckStart(ctx context.Context, c cluster.Container, part vzpb.CheckStartRequest_Part) error {
 	r := k.r
@@ -25,6 +30,12 @@ func (k records) CheckStart(ctx context.Context, c cluster.Container, part vzpb.
 		return r.CheckNetworks(migrate.Attempt{Container: c})
 	case vzpb.CheckStartRequest_BINDS:
 		return r.boxes.CheckBinds(ctx, c)
+	case vzpb.CheckStartRequest_APPLICATION:
+		refusal, err := r.tasks.CheckTemplate(ctx, c)
+		if err != nil {
+			r.log.Warn("a template is checked only when it is unpacked", "template", c.Spec.Template, "err", err)
+		}
+		return refusal
 	case vzpb.CheckStartRequest_TRIAL:
 		return r.boxes.Try(ctx, c, nil, filepath.Join(r.cfg.DataDir, "lib", "trial-"+c.CTID))
 	}

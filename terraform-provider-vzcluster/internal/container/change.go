@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -117,6 +118,9 @@ func update(ctx context.Context, c *kind.Call, prior, planned object.Object) err
 		}
 		return c.Update(ctx, ctid, ch)
 	})
+	if template := planned.Text("template"); err == nil && template != live.Spec.Template && planned.Differs(prior, "template") {
+		_, err = order(ctx, c, ctid, func() (*client.ContainerOperation, error) { return c.Rebuild(ctx, ctid, template, false) })
+	}
 	if err == nil && toggled && started {
 		_, err = start(ctx, c, ctid)
 	}
@@ -133,6 +137,7 @@ func changeOf(ctx context.Context, c *kind.Call, live spec, prior, planned objec
 	if ch.Fields, err = apply(&ch.Spec, prior, planned); err != nil {
 		return ch, err
 	}
+	ch.Fields = slices.DeleteFunc(ch.Fields, func(f string) bool { return f == "template" || f == cluster.FieldApplication }) // no update changes these
 	if err := checkFixed(live, ch.Spec); err != nil {
 		return ch, err
 	}

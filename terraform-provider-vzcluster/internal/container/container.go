@@ -16,7 +16,7 @@ import (
 // Kind is the resource.
 var Kind = kind.Kind{
 	Name:       "container",
-	Doc:        "A system container with its volumes. Destroying or replacing it deletes all its files.",
+	Doc:        "A system or application container with its volumes. Destroying or replacing it deletes all its files.",
 	Attributes: attributes(),
 	Validate:   validate, Plan: plan, PlanDelete: planDelete, Create: create, Read: read, Update: update, Delete: destroy,
 }

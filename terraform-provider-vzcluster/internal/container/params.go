@@ -1,6 +1,8 @@
 package container
 
 import (
+	"slices"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/terraform-provider-vzcluster/internal/kind"
 	"github.com/vzcluster/vzcluster/terraform-provider-vzcluster/internal/object"
@@ -29,6 +31,8 @@ type attribute = kind.Attribute
 // special has, by field, what does not follow from a parameter's row. A Doc is added to the row's.
 var special = map[string]param{
 	"storage":               {Attribute: attribute{Mode: kind.Chosen, Doc: "The node's disk is `local`."}, empty: cluster.StorageLocal},
+	"template":              {Attribute: attribute{Unless: cluster.FieldApplication, Doc: "A change rebuilds an application container, which keeps its volumes."}},
+	cluster.FieldEnv:        {Attribute: attribute{Sensitive: true, Same: sameVariables, Doc: "The state has them."}},
 	"net.mac":               {Attribute: attribute{Mode: kind.Chosen}, parse: parseMAC},
 	cluster.FieldHostname:   {Attribute: attribute{Mode: kind.Chosen, Doc: "At first its name."}},
 	cluster.FieldOnBoot:     {Attribute: attribute{Default: true}},
@@ -61,4 +65,10 @@ func setIOPriority(s *spec, v any) error {
 		s.IOPrio = nil
 	}
 	return nil
+}
+
+// sameVariables takes the names that a viewer gets for the variables with those names.
+func sameVariables(want, have object.Object) bool {
+	return slices.EqualFunc(object.Strings(want[cluster.FieldEnv]), object.Strings(have[cluster.FieldEnv]),
+		func(w, h string) bool { return w == h || cluster.EnvName(w) == h })
 }

@@ -50,6 +50,9 @@ func plan(ctx context.Context, c *kind.Call, config, prior, planned object.Objec
 	if err := cmp.Or(err, checkFixed(live.Spec, next), inOurWords(next.ValidateNew(live.Spec))); err != nil {
 		return err
 	}
+	if live.Spec.Protect && next.Protect && next.Template != live.Spec.Template {
+		return fmt.Errorf("container %s: it is protected; apply protect = false to rebuild it", cli.Title(&live.Container))
+	}
 	warn(c, live.Container, next, fields, planned)
 	return planUpdate(ctx, c, live.Container, next, config, prior, planned)
 }
@@ -61,6 +64,10 @@ func warn(c *kind.Call, live cluster.Container, next spec, fields []string, plan
 		if !slices.Contains(detachedVolumes(live.Spec), name) {
 			c.Warn("A volume keeps its files", fmt.Sprintf("%s keeps the volume %s, detached. 'vzctl-cluster volume delete %s %[2]s' deletes it.", title, name, live.CTID))
 		}
+	}
+	if next.Template != live.Spec.Template {
+		c.Warn("A container is rebuilt", fmt.Sprintf("%s gets a new root, and restarts if it runs. Its volumes stay, and the snapshot %s keeps the former root.", title, cluster.UndoSnapshot))
+		return
 	}
 	if what := needsStart(live.Spec, next, fields); what != nil && running(live) && planned["started"] != false {
 		c.Warn("A change applies from the next start", fmt.Sprintf("%s is not restarted, and runs on without the change of %s.", title, strings.Join(what, ", ")))

@@ -47,6 +47,9 @@ type Attribute struct {
 	Sensitive bool
 	WriteOnly bool // it is in neither plans nor the state
 
+	// Unless names a switch with which a change of a fixed attribute is an update after all.
+	Unless string
+
 	// Same tells whether have's value fulfils want's although they are written differently. Both values are known. It may be nil.
 	Same func(want, have object.Object) bool
 }
@@ -71,7 +74,9 @@ func (a Attribute) Description() string {
 		value, _ := json.Marshal(a.Default) // of plain values
 		text += " Default: `" + string(value) + "`."
 	}
-	if a.Fixed {
+	if a.Fixed && a.Unless != "" {
+		text += " Without `" + a.Unless + "`, a change replaces the resource."
+	} else if a.Fixed {
 		text += " A change replaces the resource."
 	}
 	return text
@@ -96,7 +101,7 @@ func schemaOf(attributes []Attribute, top bool) map[string]schema.Attribute {
 		case Number:
 			all[a.Name] = schema.Int64Attribute{MarkdownDescription: doc, Required: required, Optional: optional, Computed: computed}
 		case List:
-			all[a.Name] = schema.ListAttribute{MarkdownDescription: doc, Required: required, Optional: optional, Computed: computed, ElementType: types.StringType, WriteOnly: a.WriteOnly}
+			all[a.Name] = schema.ListAttribute{MarkdownDescription: doc, Required: required, Optional: optional, Computed: computed, ElementType: types.StringType, Sensitive: a.Sensitive, WriteOnly: a.WriteOnly}
 		case Set:
 			all[a.Name] = schema.SetAttribute{MarkdownDescription: doc, Required: required, Optional: optional, Computed: computed, ElementType: types.StringType}
 		case ObjectList:

@@ -49,7 +49,8 @@ func (k Kind) Propose(config, prior object.Object) (planned object.Object, repla
 		case want[a.Name] == nil, a.same(want, prior):
 			planned[a.Name] = prior[a.Name]
 		default:
-			if planned[a.Name] = want[a.Name]; a.Fixed && prior != nil {
+			added := prior[a.Name] == nil && a.Mode == Optional && config[a.Name] == nil // since an earlier provider wrote the state
+			if planned[a.Name] = want[a.Name]; a.Fixed && prior != nil && !added && !prior.Bool(a.Unless) {
 				replace = append(replace, a.Name)
 			}
 		}

@@ -52,7 +52,7 @@ func (a archive) upload(ctx context.Context, c *kind.Call, name string) error {
 	if err != nil {
 		return err
 	}
-	t, err := c.ImportTemplate(ctx, name, f, st.Size())
+	t, err := c.ImportImage(ctx, name, f, st.Size(), a.root.Image())
 	if err == nil {
 		c.Notes[noteOrigin] = origin(a.source, t.Digest)
 	}

@@ -23,6 +23,7 @@ var Kind = kind.Kind{
 		{Name: "source", Type: kind.String, Mode: kind.Required, WriteOnly: true, Doc: "The path of a file in a format that `template import` reads."},
 		{Name: "id", Type: kind.String, Mode: kind.Computed, Doc: "Its name."},
 		{Name: "digest", Type: kind.String, Mode: kind.Computed, Doc: "The BLAKE3 digest of what the cluster stores."},
+		{Name: "image_id", Type: kind.String, Mode: kind.Computed, Doc: "The ID of the OCI image that the file holds, if any. Application containers run by its configuration."},
 	},
 	ID:       func(o object.Object) string { return o.Text("name") },
 	Validate: func(config object.Object) error { return kind.Check(config, "name", cluster.ValidateTemplateName) },
@@ -37,10 +38,17 @@ const noteOrigin = "origin"
 
 func origin(source, template string) string { return source + " " + template }
 
+func idOf(image *cluster.Image) string {
+	if image == nil {
+		return ""
+	}
+	return image.ID
+}
+
 func plan(ctx context.Context, c *kind.Call, config, prior, planned object.Object) error {
 	source, known := config["source"].(string)
 	if !known {
-		planned["digest"] = object.Unknown
+		planned["digest"], planned["image_id"] = object.Unknown, object.Unknown
 		return nil
 	}
 	sum, err := digestOf(source)
@@ -58,8 +66,8 @@ func plan(ctx context.Context, c *kind.Call, config, prior, planned object.Objec
 		return err
 	}
 	defer a.close()
-	if a.digest != prior.Text("digest") {
-		planned["digest"] = object.Unknown
+	if was := prior.Text("image_id"); a.digest != prior.Text("digest") || was != "" && was != idOf(a.root.Image()) {
+		planned["digest"], planned["image_id"] = object.Unknown, object.Unknown
 	}
 	return nil
 }
@@ -83,7 +91,7 @@ func read(ctx context.Context, c *kind.Call, prior object.Object) (object.Object
 	}
 	for _, t := range all {
 		if t.Name == prior.Text("id") {
-			return object.Object{"id": t.Name, "name": t.Name, "digest": t.Digest}, nil
+			return object.Object{"id": t.Name, "name": t.Name, "digest": t.Digest, "image_id": idOf(t.Image)}, nil
 		}
 	}
 	return nil, cli.Errorf(client.NotFound, "no template %q", prior.Text("id"))

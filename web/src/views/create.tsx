@@ -6,6 +6,7 @@ import { Dialog } from "../ui/dialog";
 import { Check, Field, More, Select } from "../ui/fields";
 import { type Run, useValues } from "../ui/form";
 import { notify } from "../ui/notices";
+import { ApplicationFields, applicationOf } from "./application";
 import { addressesIn, addressHint, NetworkSelect, NodeSelect, StorageSelect, TemplateSelect } from "./choices";
 import { LoginFields, loginsOf, setLogins } from "./logins";
 
@@ -20,6 +21,7 @@ const create: Run = async (v, progress) => {
     storage: v("storage"),
     layout: v.choice("layout"),
     ha: !!v("ha"),
+    ...applicationOf(v),
     ...(replicated && { replica: "auto", max_data_loss: parseDuration(v("loss")) }),
   };
   let c = await ok(api.POST("/v1/containers", { body: { name: v("name"), on: v("node"), spec, start: !!v("start") } }));
@@ -58,6 +60,7 @@ export const CreateDialog = ({ on }: { on?: string }) => (
     <Field label="Addresses" name="addresses" hint={addressHint} />
     <Field label="Tags" name="tags" />
     <LoginFields />
+    <ApplicationFields />
     <More>
       <StorageSelect />
       <Select label="Layout" name="layout" options={{ "": "As the cluster prefers", dir: "A directory", image: "A disk image" }} />

@@ -2,6 +2,7 @@ import type { Container, Schema } from "../api";
 import { title } from "../format";
 import { optionsOf, Select } from "../ui/fields";
 import { Card, Facts } from "../ui/layout";
+import { ApplicationCard, RootCard } from "./application";
 import { NetworkSelect } from "./choices";
 import { EditDialog, factsOf, flag, lines, list, type Setting } from "./editor";
 import { LoginsDialog } from "./logins";
@@ -152,5 +153,7 @@ export const Settings = ({ c }: { c: Container }) => (
     <Card title="Placement" actions={<EditDialog c={c} title={`Placement rules of ${title(c)}`} settings={rules} />}>
       <Facts of={factsOf(c, rules)} />
     </Card>
+    {c.spec.application && <ApplicationCard c={c} />}
+    <RootCard c={c} />
   </div>
 );

@@ -46,7 +46,7 @@ export function Snapshots({ c }: { c: Container }) {
             ],
           },
           Created: timeColumn((s) => s.created),
-          Contains: (s) => (s.memory ? "files and memory" : "files"),
+          Contains: (s) => (s.memory ? "files and memory" : s.root_only ? "the root" : "files"),
           Size: bytesColumn((s) => s.bytes),
         }}
       />
@@ -70,7 +70,9 @@ function Orders({ c, snapshot }: { c: Container; snapshot: Schema["Snapshot"] })
           later(finished(ordered, `${title(c)} is back at the snapshot ${snapshot.name}.`));
         }}
       >
-        <p>Everything that the container has done since {time(snapshot.created)} is lost.</p>
+        <p>
+          Everything that the container has done {snapshot.root_only && "to its root "}since {time(snapshot.created)} is lost.
+        </p>
         {snapshot.memory && <Check label="Only its files" name="files" />}
       </Dialog>
       <Dialog

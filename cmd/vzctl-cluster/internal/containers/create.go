@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/templates"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
@@ -27,19 +28,25 @@ func CreateCommand(a *app.Invocation) *cobra.Command {
 	var on string
 	var start, noAddress bool
 	var count uint64
+	var image templates.ImageFlag
 	cmd := &cobra.Command{
-		Use:   "create CTID|NAME --ostemplate TEMPLATE [parameters]",
+		Use:   "create CTID|NAME --ostemplate TEMPLATE|--image IMAGE [parameters] [-- COMMAND...]",
 		Short: "create a container; the cluster chooses the node unless --on",
 		Long: fmt.Sprintf(`create a container, stopped unless --start. A number is taken as its CTID (from %d); with a name the cluster picks a free CTID.
 Without --on the cluster places it where that keeps the nodes most evenly loaded. The defaults are --cpus 1 --ram 512M --diskspace 2G
 --onboot yes. With --dry-run it tells which nodes could take it and why others can't. --count N creates NAME-1 to NAME-N, and is refused unless all
 of them fit. The cluster finishes the batch even if this command ends: see 'job list'.
-Without --network and --bridge it joins the network that 'network default' shows, and without --ipadd it takes an address there.`, cluster.MinCTID),
-		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
-		Args:    app.Operands("CTID|NAME"),
+Without --network and --bridge it joins the network that 'network default' shows, and without --ipadd it takes an address there.
+With --image it is an application container, which runs the program of an OCI image. COMMAND replaces the image's command.`, cluster.MinCTID),
+		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start\n" +
+			"  vzctl-cluster create db --image docker:postgres:17 --env POSTGRES_PASSWORD --volume data,mp=/var/lib/postgresql/data,size=10G --start",
+		Args: beforeCommand("CTID|NAME"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if err := s.CompleteNetwork(); err != nil {
+			if err := cmp.Or(s.CompleteNetwork(), s.TakeCommand(args[1:])); err != nil {
 				return err
+			}
+			if image.Source != "" {
+				s.Spec.Application, s.Spec.Template = true, "image" // all else is checked before the download
 			}
 			if s.Spec, err = s.Attach.Apply(s.Spec); err != nil {
 				return err
@@ -54,15 +61,29 @@ Without --network and --bridge it joins the network that 'network default' shows
 			if err := declineDefaults(cmd.Context(), a, &s, noAddress); err != nil {
 				return err
 			}
+			unpulled := false
+			if image.Source != "" {
+				t, err := image.Template(cmd.Context(), a, &o)
+				if err != nil {
+					return err
+				}
+				s.Spec.Template, unpulled = t.Name, t.Digest == ""
+				templates.WarnOfData(a, t, s.Spec)
+			}
+			if cmd.Flags().Changed("count") && unpulled {
+				return cli.Errorf(cli.Conflict, "a dry run with --count needs the template; 'template pull' it first")
+			}
 			if cmd.Flags().Changed("count") {
 				return createMany(cmd.Context(), a, &o, &s, args[0], on, start, int(count))
 			}
-			return create(cmd.Context(), a, &o, &s, args[0], on, start)
+			return create(cmd.Context(), a, &o, &s, args[0], on, start, unpulled)
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f := cmd.Flags()
 	s.RegisterCreate(f)
+	image.Register(f, "run this OCI image as an application")
+	cmd.MarkFlagsMutuallyExclusive("image", "ostemplate")
 	f.StringVar(&on, "on", "", "the `NODE` to create it on")
 	f.BoolVar(&start, "start", false, "start it, too")
 	f.BoolVar(&noAddress, "no-address", false, "take no address from the pool of the network that 'network default' shows")
@@ -77,12 +98,22 @@ Without --network and --bridge it joins the network that 'network default' shows
 	return cmd
 }
 
-func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.Flags, name, on string, start bool) error {
+// beforeCommand checks for one operand, which an application's command may follow after --.
+func beforeCommand(name string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if dash := cmd.ArgsLenAtDash(); dash > 0 {
+			args = args[:dash]
+		}
+		return app.Operands(name)(cmd, args)
+	}
+}
+
+func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.Flags, name, on string, start, unpulled bool) error {
 	body, err := json.Marshal(s.Spec)
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.DryRun}
+	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.DryRun, AssumeTemplate: unpulled}
 	// Older masters would ignore it, but take the request for another than a released client's with the same key.
 	if start {
 		err := a.API().RequireFormat(ctx, cluster.Format6, "--start")

@@ -23,11 +23,17 @@ func SetCommand(a *app.Invocation) *cobra.Command {
 	var s specflags.Flags
 	var mode string
 	cmd := &cobra.Command{
-		Use:     "set CTID parameters",
+		Use:     "set CTID parameters [-- COMMAND...]",
 		Short:   "change a container's parameters; they are kept",
 		Long:    "change a container's parameters. They are kept (vzctl's --save is not needed) and apply at once, except these, which apply from the next start:\n" + strings.Join(atNextStart(cluster.FieldNames()), ", "),
 		Example: "  vzctl-cluster set web1 --ram 2G --cpuunits 2000",
-		RunE:    func(cmd *cobra.Command, args []string) error { return Set(a, cmd, &o, &s, mode, args[0]) },
+		Args:    beforeCommand("CTID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := s.TakeCommand(args[1:]); err != nil {
+				return err
+			}
+			return Set(a, cmd, &o, &s, mode, args[0])
+		},
 	}
 	s.RegisterSet(cmd.Flags())
 	cmd.Flags().Bool("save", true, "accepted for compatibility with vzctl: parameters are always kept")
@@ -79,6 +85,9 @@ func Set(a *app.Invocation, cmd *cobra.Command, o *app.Order, s *specflags.Flags
 	s.Spec.Net.Addresses, s.Spec.Net.Interfaces = edited.Net.Addresses, edited.Net.Interfaces // for masters that do not know edits
 	if len(s.Attach.Edits()) > 0 {
 		s.Spec = s.Spec.WithAttachments(edited.Attachments())
+	}
+	if slices.Contains(fields, cluster.FieldEnv) {
+		s.Spec.Env = edited.Env
 	}
 	next := d.Spec
 	if len(fields) > 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
+	"github.com/vzcluster/vzcluster/internal/shell"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -22,8 +23,11 @@ func paramRows(d lookup.ContainerDoc) (rows app.Rows) {
 		cluster.FieldInterfaces: strings.Join(app.Texts(s.Net.Interfaces, cluster.Interface.String), " "),
 		cluster.FieldHA:         haText(d.Container), cluster.FieldPostCopy: app.When(s.PostCopy, "allowed"), cluster.FieldInodes: app.When(s.AllowInodeChange, "allowed"),
 		cluster.FieldReplica: "", cluster.FieldReplicaInterval: "", // see replicaRows
-		cluster.FieldRestart:  app.When(s.Restart != "" || s.HA, string(s.RestartPolicy())),
-		cluster.FieldUserData: "", // it may have secrets
+		cluster.FieldRestart:     app.When(s.Restart != "" || s.HA, string(s.RestartPolicy())),
+		cluster.FieldUserData:    "",                                                   // it may have secrets
+		cluster.FieldEnv:         strings.Join(app.Texts(s.Env, cluster.EnvName), " "), // likewise
+		cluster.FieldApplication: app.When(s.Application, "yes"),
+		cluster.FieldEntrypoint:  strings.Join(app.Texts(s.Entrypoint, shell.Word), " "), cluster.FieldCommand: strings.Join(app.Texts(s.Command, shell.Word), " "),
 	}
 	unenforced := map[string]bool{cluster.FieldDisk: c.DiskSpace.Unenforced, cluster.FieldDiskInodes: c.DiskInodes.Unenforced,
 		cluster.FieldIOPrio: c.IOPrioUnenforced, cluster.FieldIOLimit: c.IOBytes.Unenforced, cluster.FieldIOPSLimit: c.IOOps.Unenforced}

@@ -48,6 +48,7 @@ type Image struct {
 	Name    string  // for its template; empty if the source gives none
 	Version string  // the serial on a simplestreams server, or the tag in a registry
 	Digest  v1.Hash // of the root's file, or of the manifest
+	ID      v1.Hash // of its configuration, in a registry
 
 	client *client
 	blobs  []blob

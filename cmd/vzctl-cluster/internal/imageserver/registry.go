@@ -105,7 +105,7 @@ func (r *registry) resolve(ctx context.Context) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	image := &Image{Digest: m.digest, client: r.client, arrange: func(dir string) (string, error) { return dir, writeLayout(dir, m, config) }}
+	image := &Image{Digest: m.digest, ID: m.Config.Digest, client: r.client, arrange: func(dir string) (string, error) { return dir, writeLayout(dir, m, config) }}
 	seen := map[v1.Hash]bool{}
 	for _, l := range m.Layers {
 		switch {

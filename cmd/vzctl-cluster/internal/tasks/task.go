@@ -53,7 +53,10 @@ func Finish(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.Conta
 			return cli.Partly(err, fmt.Sprintf("container %s %s", cli.Title(&d.Container), result), o.Key())
 		}
 	case cluster.TaskRestoreSnapshot:
-		result = "was restored to the snapshot " + opened.Snapshot + app.When(d.Want == cluster.WantRunning, " and runs on "+d.Node)
+		if result = "was restored to the snapshot " + opened.Snapshot; opened.Rebuild != nil {
+			result = "was rebuilt from " + opened.Rebuild.Template
+		}
+		result += app.When(d.Want == cluster.WantRunning, " and runs on "+d.Node)
 	}
 	return follow.Done(a, o, d, string(t.Kind), result)
 }

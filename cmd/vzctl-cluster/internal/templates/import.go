@@ -35,19 +35,23 @@ The root may be in a folder or an archive inside. - reads standard input. It may
 }
 
 func templateImport(ctx context.Context, a *app.Invocation, o *app.Order, name, source string) error {
-	d, err := storeTemplate(ctx, a, o, name, source)
+	d, err := storeTemplate(ctx, a, o, name, source, true)
 	return a.Report(err, o.Doc(d), "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
 }
 
 // storeTemplate makes a template of the root in a file or directory.
-func storeTemplate(ctx context.Context, a *app.Invocation, o *app.Order, name, source string) (cluster.Template, error) {
+func storeTemplate(ctx context.Context, a *app.Invocation, o *app.Order, name, source string, advise bool) (cluster.Template, error) {
 	root, err := OpenRoot(ctx, a, source, rootfs.Options{Limit: maxTemplate})
 	if err != nil {
 		return cluster.Template{}, err
 	}
 	defer root.Close()
 	d, err := uploadRoot(ctx, a, o, name, root)
-	if err == nil && !root.HasInit() {
+	switch image := app.OrZero(d.Image); {
+	case err != nil || !advise || root.HasInit():
+	case len(image.Entrypoint)+len(image.Command) > 0:
+		a.Warn("template %s has no /sbin/init; create its containers with --image %[1]s", name)
+	default:
 		a.Warn("template %s has no /sbin/init; create its containers with --init", name)
 	}
 	return d, err
@@ -80,7 +84,7 @@ func uploadRoot(ctx context.Context, a *app.Invocation, o *app.Order, name strin
 	}
 	bar := a.NewBar("")
 	defer bar.Close()
-	return a.Leader().ImportTemplate(o.Keyed(ctx), name, shownFile{f, bar.Transferring(st.Size())}, st.Size())
+	return a.Leader().ImportImage(o.Keyed(ctx), name, shownFile{f, bar.Transferring(st.Size())}, st.Size(), root.Image())
 }
 
 // shownFile shows how far a file has been read.

@@ -94,36 +94,42 @@ func templatePull(ctx context.Context, a *app.Invocation, o *app.Order, name str
 	if name = cmp.Or(name, image.Name); name == "" {
 		return cli.Errorf(cli.Usage, "no template name can be derived from %s; give one after it", source)
 	}
-	cache, err := downloadCache(a)
-	if err != nil {
-		return err
-	}
-	dir, err := image.OpenDir(ctx, cache, func() { tell(a, "waiting for another pull of this image") })
-	if err != nil {
-		return interruption(ctx, err)
-	}
 	exists := slices.ContainsFunc(have, func(t cluster.Template) bool { return t.Name == name })
 	if exists {
 		tell(a, "template %s exists; it will be compared, not replaced", name)
 	}
 	d := pulledDoc{Source: source.String(), Version: image.Version, SourceDigest: image.Digest.String(), Changed: !exists}
-	root, err := download(ctx, a, source, image, dir)
-	if err == nil {
-		d.Template, err = storeTemplate(ctx, a, o, name, root)
-	}
-	if kept := image.Have(dir); err != nil && kept > 0 {
-		dir.Close()
-		e := *cli.AsError(err)
-		e.Message += fmt.Sprintf("; the next pull resumes with the %s in %s", cli.HumanSize(uint64(kept)), cache)
-		return &e
-	}
-	switch dir.Remove(); {
+	switch d.Template, err = pull(ctx, a, o, name, source, image, true); {
 	case err != nil:
 		return err
 	case exists:
 		return a.Result(o.Doc(d), "template %s is up to date", d.Name)
 	}
 	return a.Result(o.Doc(d), "template %s was pulled: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+}
+
+// pull downloads an image, and stores it as a template. With advise it says how one without an init is used.
+func pull(ctx context.Context, a *app.Invocation, o *app.Order, name string, source imageserver.Source, image *imageserver.Image, advise bool) (t cluster.Template, err error) {
+	cache, err := downloadCache(a)
+	if err != nil {
+		return t, err
+	}
+	dir, err := image.OpenDir(ctx, cache, func() { tell(a, "waiting for another pull of this image") })
+	if err != nil {
+		return t, interruption(ctx, err)
+	}
+	root, err := download(ctx, a, source, image, dir)
+	if err == nil {
+		t, err = storeTemplate(ctx, a, o, name, root, advise)
+	}
+	if kept := image.Have(dir); err != nil && kept > 0 {
+		dir.Close()
+		e := *cli.AsError(err)
+		e.Message += fmt.Sprintf("; the next pull resumes with the %s in %s", cli.HumanSize(uint64(kept)), cache)
+		return t, &e
+	}
+	dir.Remove()
+	return t, err
 }
 
 // download fetches the image and shows its progress.

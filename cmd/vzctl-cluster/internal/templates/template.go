@@ -3,10 +3,13 @@ package templates
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
+	"github.com/vzcluster/vzcluster/internal/shell"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -24,6 +27,10 @@ func templateListCommand(a *app.Invocation) *cobra.Command {
 		app.NumberColumn("size", "SIZE", "size of the tar", func(r d) uint64 { return r.Size }, cli.HumanSize),
 		{Name: "digest", Title: "DIGEST", Help: "blake3 of the tar", Value: func(r d) any { return r.Digest }},
 		{Name: "created", Title: "CREATED", Help: "when it was imported", Value: func(r d) any { return app.Stamp(r.Created) }},
+		{Name: "command", Title: "COMMAND", Help: "the entrypoint and command of its OCI image", Value: func(r d) any {
+			image := app.OrZero(r.Image)
+			return strings.Join(app.Texts(slices.Concat(image.Entrypoint, image.Command), shell.Word), " ")
+		}},
 		{Name: "importer", Title: "IMPORTER", Help: "admin, or operator: then no privileged container can be created from it; empty if not recorded", Value: func(r d) any { return string(r.Importer) }},
 	}
 	return app.Listing(a, cmd, columns, "name,size,digest,created", func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.Template, error) {

@@ -69,6 +69,9 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 	if err := s.probeAddresses(ctx, r.OpKey, req.Spec.Net, int(r.Count), r.On); err != nil {
 		return nil, err
 	}
+	if err := s.refuseApplication(ctx, r.OpKey, req.Spec); err != nil {
+		return nil, err
+	}
 	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
 	var members []cluster.Container
 	var lost []string

@@ -65,7 +65,7 @@ func (s *Server) ConsoleLog(ctx context.Context, r *vzpb.ConsoleLogRequest) (*vz
 		return nil, unreachable(n, err)
 	}
 	limit := min(cmp.Or(r.MaxBytes, maxConsole), maxConsole)
-	out, err := vzpb.NewNodeClient(conn).ConsoleLog(ctx, &vzpb.ConsoleLogRequest{Name: c.CTID, MaxBytes: limit})
+	out, err := vzpb.NewNodeClient(conn).ConsoleLog(ctx, &vzpb.ConsoleLogRequest{Name: c.CTID, MaxBytes: limit, After: r.After})
 	if err != nil {
 		return nil, unreachable(n, err)
 	}

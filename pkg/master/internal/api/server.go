@@ -88,7 +88,8 @@ func New(cfg Config, log store.Log, st *store.Store, p *peers.Manager, ca *pki.M
 
 // GRPC returns a server with all services. It fails if a method has no access rule.
 func (s *Server) GRPC() (*grpc.Server, error) {
-	srv := rpc.NewServer(s.cfg.Identity.Server(), grpc.ChainUnaryInterceptor(s.forwardUnary, s.guard.Unary), grpc.ChainStreamInterceptor(s.forwardStream, s.guard.Stream))
+	srv := rpc.NewServer(s.cfg.Identity.Server(), grpc.ChainUnaryInterceptor(s.forwardUnary, s.guard.Unary, hideUnary),
+		grpc.ChainStreamInterceptor(s.forwardStream, s.guard.Stream, hideStream))
 	vzpb.RegisterClusterServer(srv, s)
 	vzpb.RegisterSessionServer(srv, &sessions{api: s})
 	vzpb.RegisterShutdownServer(srv, &shutdown{api: s})

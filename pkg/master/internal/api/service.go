@@ -160,5 +160,8 @@ func (s *Server) GetOperation(ctx context.Context, r *vzpb.GetOperationRequest) 
 	if like := releasedLike[declared.Job(op)]; like != "" && !release.Announced(ctx) {
 		op.Method = like
 	}
+	if !seesSecrets(ctx) { // a guess of a request's secrets could be tested against it
+		op.Hash = ""
+	}
 	return withJSON(&vzpb.GetOperationResponse{}, op)
 }

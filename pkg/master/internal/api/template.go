@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -48,6 +49,10 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 	if h.Size == 0 || h.Size > maxTemplate {
 		return rpcerr.Invalid("template", h.Name, fmt.Sprintf("a size of %d bytes", h.Size), "import a tar of 1 byte to 16 GiB")
 	}
+	image, err := decodeImage(h.ImageJson)
+	if err != nil {
+		return err
+	}
 	importer := cluster.RoleOperator
 	if auth.Require(ctx, cluster.RoleAdmin, "this template is being imported as an admin's") == nil {
 		importer = cluster.RoleAdmin
@@ -61,7 +66,7 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		return err
 	}
 	digest := kept.Digest
-	hash := requestHash(h) + digest
+	hash := requestHash(&vzpb.ImportTemplateRequest_Header{Name: h.Name, Size: h.Size}) + digest // as a released master has it
 	st, name, _, err := s.mutateHash(ctx, s.store.Update, "ImportTemplate", h.OpKey, hash, func(tx *store.Tx, now time.Time) (string, error) {
 		old, ok := tx.Templates().Get(h.Name)
 		role := importer
@@ -70,19 +75,28 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		} else if err != nil {
 			role = ""
 		}
+		image := image
+		if tx.State().FormatInForce() < cluster.Format6 {
+			image = nil
+		}
 		switch {
+		case ok && old.Digest == digest && old.Image != nil && image != nil && old.Image.ID != image.ID:
+			return "", status.Errorf(codes.AlreadyExists, "template %s exists with the same files, but another configuration of its image; choose another name, or 'template remove' it", h.Name)
 		case ok && old.Digest != digest:
 			return "", status.Errorf(codes.AlreadyExists, "template %s exists with other content (%.12s, now %.12s); choose another name, or 'template remove' it", h.Name, old.Digest, digest)
 		case !ok && tx.State().Templates().Len() >= maxTemplates:
 			return "", rpcerr.Refuse("the cluster has %d templates, which is the limit; remove one with 'template remove'", maxTemplates)
 		case !ok:
-			t := cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now, Importer: role}
+			t := cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now, Importer: role, Image: image}
 			if tx.State().FormatInForce() >= cluster.Format6 {
 				t.FileBytes = kept.FileBytes
 			}
 			tx.Templates().Put(t)
 		case role == cluster.RoleAdmin:
-			old.Importer = role
+			old.Importer, old.Image = role, cmp.Or(image, old.Image)
+			tx.Templates().Put(old)
+		case image != nil && old.Image == nil && old.Importer == cluster.RoleOperator: // an admin's may become a privileged container
+			old.Image = image
 			tx.Templates().Put(old)
 		}
 		return h.Name, nil
@@ -96,6 +110,18 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		return err
 	}
 	return stream.SendAndClose(&vzpb.TemplateResponse{Json: b})
+}
+
+// decodeImage reads the configuration that came with a template; nil if there is none.
+func decodeImage(b []byte) (*cluster.Image, error) {
+	if len(b) == 0 {
+		return nil, nil
+	}
+	var image cluster.Image
+	if err := decodeStrictly(b, &image); err != nil {
+		return nil, rpcerr.Invalid("image", "", "not an image's configuration: "+err.Error(), "send cluster.Image as JSON")
+	}
+	return &image, rpcerr.ToStatus(image.Validate())
 }
 
 // templateNode chooses among the nodes that were heard last, since it must answer, the one with the most room beside its reservations.
@@ -196,7 +222,7 @@ func (s *Server) RemoveTemplate(ctx context.Context, r *vzpb.RemoveTemplateReque
 			return "", rpcerr.NotFound("template %q: unknown; %s shows the templates", cluster.Ref{Kind: "template", Name: r.Name}, diag.Do("template list"))
 		}
 		for c := range tx.State().Containers().All() {
-			if c.State == cluster.ContainerCreating && c.Spec.Template == t.Name {
+			if c.Awaits().Template == t.Name {
 				return "", rpcerr.Refuse("template %s: container %s is being created from it; wait for that, or destroy the container", t.Name, record.Label(c))
 			}
 		}

@@ -125,6 +125,11 @@ func Unprotected(c cluster.Container, action string) error {
 	return nil
 }
 
+// UntrustedTemplate is the refusal of an operator's template for a privileged container.
+func UntrustedTemplate(t cluster.Template) error {
+	return rpcerr.Refuse("template %s: an operator has imported it, and its files would run as root of the host; import a tar that you trust, as an admin", t.Name)
+}
+
 // NothingKept refuses to take away the record of a container that has kept copies.
 func NothingKept(c cluster.Container) error {
 	if nodes := c.KeptOn(); len(nodes) > 0 {

@@ -100,6 +100,8 @@ version: (of the program itself)
 simulate evacuate, simulate place, simulate rebalance: (plan on a file, without a cluster)
 snapshot create: POST C/snapshots
 snapshot delete: DELETE C/snapshots/{snapshot}
+logs: GET C/console
+rebuild: POST C/rebuild
 snapshot restore: POST C/snapshots/{snapshot}/restore
 status: GET /status
 stop: POST C/stop

@@ -46,7 +46,8 @@ func routes() []*route {
 		to("POST /v1/rolling/{id}", "ControlRolling", "Control rolling maintenance", recordOnly),
 
 		to("GET /v1/templates", "ListTemplates", "List templates"),
-		to("PUT /v1/templates/{template}", "ImportTemplate", "Upload a template", custom(upload)),
+		to("PUT /v1/templates/{template}", "ImportTemplate", "Upload a template", custom(upload(false))),
+		to("PUT /v1/templates/{template}/image", "ImportTemplate", "Upload an OCI image as a template", custom(upload(true))),
 		to("DELETE /v1/templates/{template}", "RemoveTemplate", "Remove a template"),
 
 		to("GET /v1/containers", "ListContainers", "List containers", without("name")),
@@ -83,6 +84,7 @@ func routes() []*route {
 		to("POST /v1/containers/{container}/snapshots", "CreateContainerSnapshot", "Create a snapshot", without("no_memory")),
 		to("POST /v1/containers/{container}/snapshots/{snapshot}/restore", "RestoreContainerSnapshot", "Restore a snapshot", without("description", "memory")),
 		to("DELETE /v1/containers/{container}/snapshots/{snapshot}", "DeleteContainerSnapshot", "Delete a snapshot", without("description", "memory", "no_memory")),
+		to("POST /v1/containers/{container}/rebuild", "RebuildContainer", "Make the root anew from a template"),
 		to("DELETE /v1/containers/{container}/volumes/{volume}", "DeleteVolume", "Delete a volume"),
 		to("POST /v1/containers/{container}/volumes/{volume}/move", "MoveVolume", "Give a volume to another container"),
 		to("POST /v1/containers/{container}/clone", "Clone", "Clone a container", with("inherit", true)),

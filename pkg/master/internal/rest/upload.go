@@ -19,12 +19,18 @@ import (
 // maxTemplate is the size in bytes up to which nodes take a template.
 const maxTemplate = 16 << 30
 
-// upload stores the body as a template. What nodes can read is streamed to them, and anything else is converted first.
-var upload = composite(func(s *schemas, r *route, op *huma.Operation) {
+// upload stores the body as a template. What nodes can read is streamed to them, and anything else is converted first, as an image always is.
+func upload(image bool) handler {
+	return composite(describeUpload, func(c *call) (any, error) { return c.storeTemplate(image) })
+}
+
+func describeUpload(s *schemas, r *route, op *huma.Operation) {
 	op.Parameters = append(op.Parameters, keyParam())
 	op.RequestBody = &huma.RequestBody{Required: true, Content: binary(mediaBinary)}
 	op.Responses["200"].Content = content(mediaJSON, s.answer(r.method.Output()))
-}, func(c *call) (any, error) {
+}
+
+func (c *call) storeTemplate(image bool) (any, error) {
 	if _, err := c.query(); err != nil {
 		return nil, err
 	}
@@ -36,17 +42,18 @@ var upload = composite(func(s *schemas, r *route, op *huma.Operation) {
 	if err := cluster.ValidateTemplateName(name); err != nil {
 		return nil, invalid("%v", err)
 	}
-	store := func(tar io.Reader, size int64) (any, error) {
-		return c.server.cfg.Client.StreamTemplate(client.WithKey(c.ctx, c.opKey()), name, tar, size)
-	}
-	if head, _ := body.Peek(8); !rootfs.NeedsConversion(head) { // a shorter body is refused later
-		t, err := store(body, c.req.ContentLength)
+	ctx := client.WithKey(c.ctx, c.opKey())
+	if head, _ := body.Peek(8); !image && !rootfs.NeedsConversion(head) { // a shorter body is refused later
+		t, err := c.server.cfg.Client.StreamTemplate(ctx, name, body, c.req.ContentLength)
 		if broken := sent.close(); broken != nil && err != nil {
 			err = invalid("%v; nothing was stored", broken)
 		}
 		return t, err
 	}
 	return c.withRoot(body, rootfs.Options{Limit: maxTemplate}, func(root *rootfs.Root) (any, error) {
+		if image && root.Image() == nil {
+			return nil, invalid("it is no OCI layout or docker archive, or its configuration has more than %d KiB; upload it as a plain template", cluster.MaxImageConfig>>10)
+		}
 		file, err := root.Template()
 		if err != nil {
 			return nil, invalid("convert the root: %v", err)
@@ -60,9 +67,9 @@ var upload = composite(func(s *schemas, r *route, op *huma.Operation) {
 		if err != nil {
 			return nil, err
 		}
-		return store(f, st.Size())
+		return c.server.cfg.Client.ImportImage(ctx, name, f, st.Size(), root.Image())
 	})
-})
+}
 
 // longBody is a request's body that may take as long as it keeps coming.
 type longBody struct {

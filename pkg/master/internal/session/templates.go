@@ -38,8 +38,8 @@ func missingTemplates(st *store.State, node string, r *Report) map[string]bool {
 	}
 	needed := map[string]bool{}
 	for c := range st.ContainersOn(node) {
-		if c.State == cluster.ContainerCreating && missing[c.Digest] {
-			needed[c.Digest] = true
+		if digest := c.Awaits().Digest; missing[digest] {
+			needed[digest] = true
 		}
 	}
 	return needed

@@ -44,40 +44,11 @@ func (k *Client) Tail(ctid string, max int64) ([]byte, error) {
 	if max <= 0 {
 		return nil, nil
 	}
-	now, err := tail(k.LogFile(ctid), max)
+	part, err := k.Read(ctid, "", max)
 	if err != nil {
 		return nil, fmt.Errorf("console of %s: %w", ctid, err)
 	}
-	if rest := max - int64(len(now)); rest > 0 {
-		old, err := tail(k.LogFile(ctid)+rotated, rest)
-		if err != nil {
-			return nil, fmt.Errorf("console of %s: %w", ctid, err)
-		}
-		now = append(old, now...)
-	}
-	return now, nil
-}
-
-// tail returns the last max bytes of a file, nothing of a missing one.
-func tail(path string, max int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	fi, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if fi.Size() > max {
-		if _, err := f.Seek(fi.Size()-max, io.SeekStart); err != nil {
-			return nil, err
-		}
-	}
-	return io.ReadAll(io.LimitReader(f, max))
+	return part.Data, nil
 }
 
 // AttachFIFO gives the keeper the container's console to read, and starts a keeper if there is none. After it nothing that init writes

@@ -50,7 +50,7 @@ func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limit
 
 // RunIn is Run in a cgroup of its own, in which nothing outlives the process. It also finds the programs of NixOS.
 func RunIn(ctx context.Context, group cgroup.Probe, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit, entered func()) (int, error) {
-	e.Env = append(e.Env, rootPath+":/run/current-system/sw/bin")
+	e.Env = append([]string{rootPath + ":/run/current-system/sw/bin"}, e.Env...)
 	sub, err := group.Create()
 	if err != nil {
 		return 0, err

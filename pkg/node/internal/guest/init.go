@@ -111,6 +111,16 @@ func (program) Halt(_ context.Context, p Process) bool {
 	return sys.Catches(p.Pid, unix.SIGTERM) && p.signal(unix.SIGTERM)
 }
 
+// StoppedBy is a pid 1 that is known to take this signal as the request to end.
+func StoppedBy(sig unix.Signal) Init { return signalled{sig: sig} }
+
+type signalled struct {
+	program
+	sig unix.Signal
+}
+
+func (s signalled) Halt(_ context.Context, p Process) bool { return p.signal(s.sig) }
+
 func (p Process) signal(sig unix.Signal) bool { return unix.Kill(p.Pid, sig) == nil }
 
 // await returns when ready says so, init has ended, or ctx has.

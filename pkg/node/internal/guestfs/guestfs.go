@@ -126,7 +126,7 @@ func (f *Root) Glob(patterns ...string) (found []string) {
 		for part := range strings.SplitSeq(strings.Trim(path.Clean(pattern), "/"), "/") {
 			var next []string
 			for _, dir := range level {
-				for _, name := range f.list(dir) {
+				for _, name := range f.List(dir) {
 					if ok, _ := path.Match(part, name); ok && len(next) < MaxEntries && (name[0] != '.' || part[0] == '.') {
 						next = append(next, path.Join(dir, name))
 					}
@@ -139,7 +139,8 @@ func (f *Root) Glob(patterns ...string) (found []string) {
 	return found
 }
 
-func (f *Root) list(dir string) []string {
+// List returns the names of up to [MaxEntries] files in a directory.
+func (f *Root) List(dir string) []string {
 	file, err := f.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return nil
@@ -150,11 +151,12 @@ func (f *Root) list(dir string) []string {
 	return names
 }
 
-func (f *Root) mkdirAll(dir string) error {
+// MkdirAll makes a directory and those above it.
+func (f *Root) MkdirAll(dir string) error {
 	if dir == "/" || f.Exists(dir) {
 		return nil
 	}
-	if err := f.mkdirAll(path.Dir(dir)); err != nil {
+	if err := f.MkdirAll(path.Dir(dir)); err != nil {
 		return err
 	}
 	return f.inParent(dir, func(parent int, base string) error { return unix.Mkdirat(parent, base, 0o755) })
@@ -181,7 +183,7 @@ func (f *Root) Remove(name string) {
 
 // Replace is atomic, also in a crash.
 func (f *Root) Replace(name, text string, mode os.FileMode) error {
-	err := f.mkdirAll(path.Dir(name))
+	err := f.MkdirAll(path.Dir(name))
 	if err == nil {
 		err = f.inParent(name, func(dir int, base string) error {
 			temporary := "." + base + ".vzcluster-new"
@@ -213,7 +215,7 @@ func (f *Root) Symlink(target, name string) error {
 	if f.Link(name) == target {
 		return nil
 	}
-	if err := f.mkdirAll(path.Dir(name)); err != nil {
+	if err := f.MkdirAll(path.Dir(name)); err != nil {
 		return err
 	}
 	f.Changed = true

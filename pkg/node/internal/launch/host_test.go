@@ -164,7 +164,7 @@ func (b *box) create(l *Launcher, halfway func()) error {
 		return err
 	}
 	b.init = s.InitProcessPid
-	return ConnectOutput(output)
+	return ConnectOutput(output, "")
 }
 
 func (b *box) run() *box {

@@ -27,6 +27,8 @@ type Request struct {
 	StateRoot, CTID string
 	Config          *configs.Config
 	Args, Env       []string
+	UID, GID        int
+	Groups          []int
 }
 
 // CreateInit returns when init waits to be executed. parent must name all cgroups of the request's configuration. moveThread is called on the

@@ -59,5 +59,6 @@ func start(req Request, handover *os.File) (err error) {
 		return err
 	}
 	const warnings = "3" // a level of logrus; without one, init sends dozens of lines for debugging
-	return lc.Start(&libcontainer.Process{Args: req.Args, Env: req.Env, Cwd: "/", Init: true, LogLevel: warnings, ExtraFiles: []*os.File{handover}})
+	return lc.Start(&libcontainer.Process{Args: req.Args, Env: req.Env, UID: req.UID, GID: req.GID, AdditionalGroups: req.Groups,
+		Cwd: "/", Init: true, LogLevel: warnings, ExtraFiles: []*os.File{handover}})
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -67,15 +68,20 @@ func (b *Box) config() *configs.Config {
 // initEnv is the environment of pid 1. CONSOLE makes busybox's and sysvinit's init use our FIFO. VZ_EPOCH is larger at each start on another node:
 // a program can use it as a fencing token towards what is outside of the cluster.
 func initEnv(c cluster.Container) []string {
-	return []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "TERM=linux", "HOME=/",
-		"CONSOLE=/dev/console", "container=vzcluster", "VZ_CTID=" + c.CTID,
-		"VZ_NODE=" + c.Node, "VZ_EPOCH=" + strconv.FormatUint(uint64(c.Epoch), 10)}
+	return append([]string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "TERM=linux", "HOME=/", "CONSOLE=/dev/console"}, identityEnv(c)...)
 }
 
-// initArgs is the argv of pid 1.
+func identityEnv(c cluster.Container) []string {
+	return []string{"container=vzcluster", "VZ_CTID=" + c.CTID, "VZ_NODE=" + c.Node, "VZ_EPOCH=" + strconv.FormatUint(uint64(c.Epoch), 10)}
+}
+
+// initArgs is the argv of pid 1, but for the command that a reaper is given.
 func initArgs(c cluster.Container) []string {
 	if len(c.Spec.Init) > 0 {
 		return c.Spec.Init
+	}
+	if c.Spec.Application {
+		return []string{application.Reaper}
 	}
 	return []string{"/sbin/init"}
 }

@@ -41,7 +41,7 @@ func (h *Host) Sessions(ctid string) int {
 func (h *Host) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, error) {
 	entered := h.Unpaused(ctx, ctid)
 	defer entered()
-	lc, st, _, err := h.Running(ctid)
+	lc, st, pid, err := h.Running(ctid)
 	switch {
 	case len(e.Argv) == 0:
 		return 0, errors.New("no command")
@@ -52,7 +52,7 @@ func (h *Host) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, err
 	case st != libcontainer.Running:
 		return 0, ErrNotRunning
 	}
-	if e.Cwd == "" {
+	if e = h.besideApplication(ctid, pid, e); e.Cwd == "" {
 		if e.Cwd = "/"; e.Argv[0] != "" && sys.IsDir(h.copies.RootDir(ctid)+"/root") {
 			e.Cwd = "/root"
 		}

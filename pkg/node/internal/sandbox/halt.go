@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,12 @@ func (h *Host) AskToHalt(ctx context.Context, c cluster.Container, pid int) (war
 	defer unix.Close(fd)
 	patience, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	asked := guest.RunningInit(pid).Halt(patience, guest.Process{Pid: pid, Run: func(ctx context.Context, args ...string) (int, error) {
+	kind := guest.RunningInit(pid)
+	if s, ok := runningApplication(c, pid); ok && (s.StopSignal != "" || len(c.Spec.Init) == 0) {
+		n, _ := cluster.ParseSignal(s.StopSignal) // its start has checked it
+		kind = guest.StoppedBy(cmp.Or(unix.Signal(n), unix.SIGTERM))
+	}
+	asked := kind.Halt(patience, guest.Process{Pid: pid, Run: func(ctx context.Context, args ...string) (int, error) {
 		return h.exec(ctx, c.CTID, node.ExecSpec{Argv: args, Stdin: bytes.NewReader(nil), Stdout: io.Discard, Stderr: io.Discard})
 	}})
 	for ctx.Err() == nil {

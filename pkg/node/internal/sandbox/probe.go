@@ -24,7 +24,7 @@ func (h *Host) Probe(ctx context.Context, ctid string, argv []string, stdout, st
 	defer h.probes.Delete(ctid)
 	entered := h.Unpaused(ctx, ctid)
 	defer entered()
-	lc, st, _, err := h.Running(ctid)
+	lc, st, pid, err := h.Running(ctid)
 	switch {
 	case err != nil:
 		return 0, err
@@ -40,7 +40,7 @@ func (h *Host) Probe(ctx context.Context, ctid string, argv []string, stdout, st
 	if !group.Fits() {
 		return 0, health.ErrFull
 	}
-	e := node.ExecSpec{Argv: argv, Cwd: "/", Stdout: stdout, Stderr: stderr}
+	e := h.besideApplication(ctid, pid, node.ExecSpec{Argv: argv, Cwd: "/", Stdout: stdout, Stderr: stderr})
 	return enter.RunIn(ctx, group, lc, e, h.rlimits(), entered)
 }
 

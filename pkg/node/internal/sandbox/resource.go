@@ -21,6 +21,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer/configs"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
@@ -63,6 +64,7 @@ func newResources(h *Host) []resource {
 		initSystem{b},  // after all that mount: it makes their mounts shared
 		nesting{b},     // after initSystem, whose /run it writes to
 		guestConfig{b}, // likewise
+		app{b},         // after directories: it may start in one
 		terminal{b},
 		limits{b}, // last, so that the processes end first
 	}
@@ -121,12 +123,13 @@ type Box struct {
 	Master  *os.File // of the terminal that CRIU has restored, if any
 
 	host    *Host
-	standIn string          // the root of a trial without the container's files
-	systemd bool            // its init is systemd
-	boots   *guest.Systemd  // the same, while it is started
-	kind    guest.Init      // its init, while it is started
-	needs   guest.Needs     // what that asks for
-	mounted map[string]bool // the mount points that Init had before attach or update
+	standIn string               // the root of a trial without the container's files
+	systemd bool                 // its init is systemd
+	boots   *guest.Systemd       // the same, while it is started
+	kind    guest.Init           // its init, while it is started
+	needs   guest.Needs          // what that asks for
+	app     *application.Process // of an application container, while it is started
+	mounted map[string]bool      // the mount points that Init had before attach or update
 }
 
 // Box describes a container with the volumes of its live copy. It changes nothing.

@@ -40,7 +40,7 @@ func (h *Host) Boot(ctx context.Context, c cluster.Container) (warning string, e
 		return "", err
 	}
 	if !survivesStart(ctx, s.InitProcessPid, s.InitProcessStartTime) {
-		return "", diag.Mark(cluster.CodeInitFailed, cluster.ContainerRef(c.CTID), h.startFailure(c.CTID, initArgs(c)[0], logged))
+		return "", diag.Mark(cluster.CodeInitFailed, cluster.ContainerRef(c.CTID), h.startFailure(c, logged))
 	}
 	return b.withStorageWarning(b.needs.Warning), nil
 }
@@ -60,6 +60,7 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 		return nil, nil, err
 	}
 	req := launch.Request{StateRoot: h.StateRoot(), CTID: b.CTID, Config: b.config(), Args: initArgs(b.Container), Env: initEnv(b.Container)}
+	dir := b.asApplication(&req)
 	if b.boots != nil {
 		req.Env = append(req.Env, b.boots.Env()...)
 	}
@@ -83,7 +84,7 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 	if err := b.Attach(ctx); err != nil {
 		return nil, nil, err
 	}
-	if err := launch.ConnectOutput(output); err != nil || b.Mode == Trial {
+	if err := launch.ConnectOutput(output, dir); err != nil || b.Mode == Trial {
 		return lc, s, err
 	}
 	return lc, s, os.Remove(markIncomplete.path(b.DeviceDir()))
@@ -172,13 +173,16 @@ func survivesStart(ctx context.Context, pid int, startTime uint64) bool {
 }
 
 // startFailure describes an init that ended at once. logged is the size that the console log had before it ran.
-func (h *Host) startFailure(ctid, program string, logged int64) error {
-	how := "ended"
+func (h *Host) startFailure(c cluster.Container, logged int64) error {
+	ctid, program, how := c.CTID, initArgs(c)[0], "ended"
 	if status, ok := monitor.Read(h.StatusFile(ctid), StatusPatience); ok {
 		how = status.String()
 	}
 	_ = os.Remove(h.StatusFile(ctid)) // a reboot this early would repeat for ever
 	_ = h.consoles.Detach(ctid)       // flushes it
+	if c.Spec.Application {
+		return fmt.Errorf("its program %s right after its start; 'logs %s' has its output", how, ctid)
+	}
 	if sys.FileSize(h.consoles.LogFile(ctid)) == logged {
 		return fmt.Errorf("init (%s) %s right after its start, without output; check --init and the template, and give --init-system systemd if it starts that", program, how)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
@@ -73,6 +74,9 @@ func usableRoot(ctx context.Context, c cluster.Container, v storage.Volume) (boo
 		}
 		return false, nil
 	}
+	if !executable(root, initArgs(c)[0]) { // a start replaces an application's reaper
+		return false, nil
+	}
 	if _, systemd := findInit(c, root).(*guest.Systemd); systemd {
 		mountPoints = append(mountPoints, "run")
 	}
@@ -81,6 +85,10 @@ func usableRoot(ctx context.Context, c cluster.Container, v storage.Volume) (boo
 
 // CheckInit refuses a root from which c cannot boot.
 func CheckInit(c cluster.Container, root string) error {
+	if c.Spec.Application {
+		_, err := application.Find(c.Spec, root)
+		return err
+	}
 	if init := initArgs(c)[0]; !executable(root, init) {
 		return fmt.Errorf("its init, %s, is missing or not executable; correct that or --init", init)
 	}

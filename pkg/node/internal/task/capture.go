@@ -14,11 +14,11 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 )
 
-// liveFiles are the container's own: of all volumes, but for those that a backup leaves out.
+// liveFiles are the container's own: of all volumes, but for those that a backup leaves out or a rebuild keeps.
 func (t *taskRun) liveFiles(ctx context.Context) (capture.Files, error) {
 	files := capture.Files{Manifest: backup.ManifestOf(t.c), IDBase: t.c.IDBase}
 	for _, v := range t.copies.Volumes(t.c) {
-		if v.NoBackup && t.c.Task.Kind == cluster.TaskBackup && !t.c.Task.AllVolumes {
+		if v.NoBackup && t.c.Task.Kind == cluster.TaskBackup && !t.c.Task.AllVolumes || !v.IsRoot() && t.c.Task.Rebuild != nil {
 			continue
 		}
 		dir, err := v.Mount(ctx)
@@ -76,7 +76,7 @@ func (t *taskRun) capture(ctx context.Context, memory bool) (files capture.Files
 }
 
 func (t *taskRun) captureStopped(ctx context.Context, files capture.Files) (capture.Files, bool, error) {
-	if t.c.Task.Kind != cluster.TaskSnapshot || !t.c.Task.Local {
+	if t.c.Task.Kind == cluster.TaskBackup || !t.c.Task.Local {
 		return files, false, nil
 	}
 	m, err := capture.NewMirror(files, t.copyDir(), nil)

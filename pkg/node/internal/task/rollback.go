@@ -26,6 +26,9 @@ import (
 // swap the volumes. With memory it leaves the container suspended.
 func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 	c := t.c
+	if c.Task.Rebuild != nil {
+		return t.rebuild(ctx)
+	}
 	if c.Task.Source.ID != "" {
 		return t.replaceFiles(ctx, func(read func(capture.Source) error) error { return t.readStored(ctx, read) })
 	}
@@ -59,6 +62,7 @@ func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
 		return errors.Join(err, sys.RemoveIfThere(t.journalPath(c.CTID)))
 	}
 	t.Progress("replacing its files", 0, 0)
+	t.warn(t.shutDown(ctx, c))
 	switch err = t.swapVolumes(context.WithoutCancel(ctx), c, t.result); {
 	case err == nil:
 		return nil

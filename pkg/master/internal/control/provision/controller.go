@@ -135,11 +135,14 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 	}
 	if c.Spec.Privileged && tmpl.Importer == cluster.RoleOperator {
 		if r.Task.Kind == "" {
-			return c, rpcerr.Refuse("template %s: an operator has imported it, and its files would run as root of the host; import a tar that you trust, as an admin", tmpl.Name)
+			return c, record.UntrustedTemplate(tmpl)
 		}
 		tmpl.Digest = "" // no migration builds on it either
 	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
+	if c.Spec.Application && r.Task.Kind == "" {
+		c.Image = tmpl.Image
+	}
 	unfit := record.WithoutRepository(tx.State(), r.Task.Source.Repository)
 	maps.Copy(unfit, tx.WithoutPaths(c, r.Survey))
 	maps.Copy(unfit, replicaNode(r))

@@ -1,0 +1,75 @@
+package task
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/opencontainers/runc/libcontainer"
+
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
+	"github.com/vzcluster/vzcluster/pkg/node/unpack"
+)
+
+// rebuild is a rollback to a new root. The container runs on until that is complete, and the old one is in a snapshot.
+func (t *taskRun) rebuild(ctx context.Context) error {
+	to, next := t.c.Task.Rebuild, t.c
+	next.Spec.Template, next.Digest, next.Image = to.Template, to.Digest, to.Image
+	tar := t.cfg.TemplateFile(to.Digest)
+	if !sys.Exists(tar) {
+		return fmt.Errorf("the template %s could not be fetched; see the agent's log, and whether its disk is full", to.Template)
+	}
+	if err := t.refuseDataLoss(ctx); err != nil {
+		return err
+	}
+	fill := func(ctx context.Context, _, root string, _ tartree.Options) error {
+		var omitted unpack.Omissions
+		if err := t.FillRoot(ctx, next, tar, root, &omitted); err != nil {
+			return err
+		}
+		t.warn(omitted.String())
+		return sandbox.CheckInit(next, root)
+	}
+	t.Unlock = func() {} // the task stays exclusive after its snapshot
+	return t.replaceFiles(ctx, func(read func(capture.Source) error) error {
+		t.Progress("unpacking the template", 0, 0)
+		if err := read(capture.Source{Manifest: backup.ManifestOf(t.c), Fill: fill}); err != nil {
+			return err
+		}
+		return t.snapshot(ctx)
+	})
+}
+
+// refuseDataLoss finds data that the new root would lack.
+func (t *taskRun) refuseDataLoss(ctx context.Context) error {
+	if !t.c.Spec.Application || t.c.Task.Rebuild.Force {
+		return nil
+	}
+	root, err := t.copies.Root(t.c).Mount(ctx)
+	if err != nil {
+		return err
+	}
+	dir, err := application.DataInRoot(t.c.Spec, root)
+	if dir != "" {
+		return fmt.Errorf("its image keeps data in %.200q, which has files and is on no volume; move them to one, or give --force to go on without them", dir)
+	}
+	return err
+}
+
+// shutDown asks the processes to end if the task replaces only the root: what they have not written to their volumes yet would be lost.
+// The swap kills whatever is left.
+func (r *Runner) shutDown(ctx context.Context, c cluster.Container) (warning string) {
+	if snap, _ := c.FindSnapshot(c.Task.Snapshot); c.Task.Rebuild == nil && !snap.RootOnly {
+		return ""
+	}
+	if _, st, pid, err := r.boxes.Running(c.CTID); err == nil && st == libcontainer.Running {
+		c.StopTimeout = 0 // that of an earlier order
+		warning, _ = r.boxes.AskToHalt(context.WithoutCancel(ctx), c, pid)
+	}
+	return warning
+}
