@@ -1,6 +1,7 @@
 package pull
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -8,6 +9,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // reporter says how it was started and how it is stopped. It leaves orphans behind, and crashes on request.
@@ -45,7 +48,7 @@ func testSettings(p publisher) {
 	p.run(0, `"env": ?\[\s*"COLOUR"\s*\]`, "--config", viewer, "show", "app", "-j")
 	p.run(6, "", "--config", viewer, "logs", "app")
 
-	p.run(0, "", "migrate", "app", "--to", "n2", "--mode", "live")
+	p.run(0, "", "migrate", "app", "--to", "n2")
 	p.run(0, "^0\n$", "exec", "app", "cat /proc/sys/net/ipv4/ip_unprivileged_port_start")
 	p.run(0, "", "suspend", "app")
 	p.run(4, "suspended", "rebuild", "app", "--image", image)
@@ -71,7 +74,6 @@ func testSettings(p publisher) {
 	p.run(0, "report.first", "exec", "app", "cat /proc/1/cmdline")
 	p.run(0, "", "stop", "app")
 	p.awaitLog("app", `as 1000:1000 [^\n]* with \[first\][^\n]*\nstopped by TERM`)
-	p.run(0, "", "destroy", "app")
 }
 
 func testRefusals(p publisher) {
@@ -110,7 +112,7 @@ func testRebuild(p publisher) {
 	p.push("tools/moving:stable", reporterImage("second"))
 	p.run(0, "rebuilt from moving-stable-[0-9a-f]{12} and runs", "rebuild", "app", "--image", image)
 	p.run(0, "^second\nUSR1\napp\n$", "exec", "app", "cat /release; echo; cat /note 2>/dev/null; cat stops /etc/hostname")
-	p.run(0, "", "migrate", "app", "--mode", "live")
+	p.run(0, "", "migrate", "app")
 	p.run(0, "", "rebuild", "app", "--undo")
 	p.run(0, "^firstmine\nUSR1\nUSR1\n$", "exec", "app", "cat /release /note stops")
 
@@ -125,7 +127,6 @@ func testRebuild(p publisher) {
 	p.run(4, `keeps data in "/data".*--force`, "rebuild", "loose", "--image", image)
 	p.run(0, "rebuilt", "rebuild", "loose", "--image", image, "--force")
 	p.run(0, "^started\n$", "exec", "loose", "cat starts")
-	p.run(0, "", "destroy", "loose", "--force")
 }
 
 // testCopies begins with an archive of 'docker save'. Every copy of the container must run as its original does.
@@ -142,6 +143,18 @@ func testCopies(p publisher) {
 	p.run(0, "", "destroy", "app", "--force")
 	p.run(0, "", "restore-backup", backup, "--start")
 	p.awaitLog("app", "release saved as 1000:1000 .* hello blue")
-	p.run(0, "", "destroy", "app", "--force")
-	p.run(0, "", "destroy", "twin", "--force")
+}
+
+// testScratch runs an image that has nothing but its program: no shell, no /etc and no mount points.
+func testScratch(p publisher) {
+	image := p.push("tools/httpd:1", imageOf("amd64", v1.Config{Entrypoint: []string{"/httpd", "-f", "-v"}, User: "65532:65532", WorkingDir: "/www"},
+		files(map[string]string{"httpd": string(must(os.ReadFile("/bin/busybox"))), "www/visit": "7\n"})))
+	p.run(0, "runs", "create", "httpd", "--image", image, "--ipadd", "10.77.8.2/16", "--start")
+	v := newVisitors(p.c, "10.77.8.2")
+	p.await("the server", v.get)
+	p.run(0, "twins|precopy", "migrate", "httpd")
+	harness.Check(p, v.get())
+	p.run(0, "stopped\n$", "stop", "httpd")
+	p.run(0, "", "migrate", "httpd", "--mode", "cold")
+	p.awaitLog("httpd", "response:200.*response:200")
 }

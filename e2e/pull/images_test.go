@@ -56,7 +56,7 @@ func base(template string) v1.Layer {
 	return must(tarball.LayerFromFile(filepath.Join(harness.TemplateDir(), template+".tar"), tarball.WithCompressedCaching))
 }
 
-// files is a layer. A name that ends in a slash is a directory of the user 1000, and a script is executable.
+// files is a layer. A name that ends in a slash is a directory of the user 1000, and a script or program is executable.
 func files(texts map[string]string) v1.Layer {
 	var b bytes.Buffer
 	out := tar.NewWriter(&b)
@@ -64,7 +64,7 @@ func files(texts map[string]string) v1.Layer {
 		h := &tar.Header{Name: name, Mode: 0o644, Size: int64(len(texts[name]))}
 		if strings.HasSuffix(name, "/") {
 			h.Typeflag, h.Mode, h.Uid, h.Gid = tar.TypeDir, 0o750, 1000, 1000
-		} else if strings.HasPrefix(texts[name], "#!") {
+		} else if strings.HasPrefix(texts[name], "#!") || strings.HasPrefix(texts[name], "\x7fELF") {
 			h.Mode = 0o755
 		}
 		check(out.WriteHeader(h))

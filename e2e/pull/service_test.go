@@ -30,21 +30,22 @@ const (
 
 // visitors ask the web application from outside of the cluster. None repeats a request.
 type visitors struct {
-	client *http.Client
-	mu     sync.Mutex
-	ids    []int // of the rows that the answers name
-	failed []error
+	address string
+	client  *http.Client
+	mu      sync.Mutex
+	ids     []int // of the rows that the answers name
+	failed  []error
 }
 
-func newVisitors(c *harness.Cluster) *visitors {
+func newVisitors(c *harness.Cluster, address string) *visitors {
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.Lab.DialFrom(ctx, lab.ClientHost, addr)
 	}
-	return &visitors{client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+	return &visitors{address: address, client: &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
 func (v *visitors) get() error {
-	r, err := v.client.Get("http://" + publicAddress + "/visit")
+	r, err := v.client.Get("http://" + v.address + "/visit")
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (s *shell) follow(name string) func() string {
 
 func (s *shell) await(what string, f func() error) {
 	s.Helper()
-	harness.Check(s, harness.Poll(s.Context(), what, time.Minute, f))
+	harness.Check(s, harness.Poll(s.Context(), what, 40*time.Second, f))
 }
 
 // awaitText waits until what read returns matches a pattern.
@@ -137,16 +138,20 @@ func testService(p publisher) {
 	p.env = append(p.env, "POSTGRES_PASSWORD="+dbPassword)
 	p.run(0, "template postgres-15 was pulled.*runs on n1", "create", "db", "--image", postgres("1"), "--env", "POSTGRES_PASSWORD", "--on", "n1",
 		"--volume", "data,mp=/var/lib/postgresql/data,size=1G", "--network", "shop", "--ipadd", "auto", "--start")
+	p.awaitLog("db", "ready to accept connections")
 	dbHost := cluster.AddrOf(p.record("db").Spec.Net.Addresses[0]).String()
 	p.run(0, "runs on n2", "create", "web", "--image", web, "--env", "DB_HOST="+dbHost, "--env", "DB_PASSWORD="+dbPassword, "--on", "n2",
 		"--network", "shop", "--ipadd", "auto", "--start")
 	p.run(0, "", "network", "forward", "add", "shop", "80", "web")
-	log, v := p.follow("web"), newVisitors(p.c)
+	log, v := p.follow("web"), newVisitors(p.c, publicAddress)
 	p.awaitText("release 1 starts", log)
 	p.await("the web application", v.get)
 
-	boots := func() []string {
-		return []string{must(p.c.BootOf(p.Context(), "db")), must(p.c.BootOf(p.Context(), "web"))}
+	boots := func() (ids []string) {
+		for _, name := range []string{"db", "web"} {
+			ids = append(ids, p.c.Run(p, p.Context(), "exec", name, "cat /proc/sys/kernel/random/boot_id"))
+		}
+		return ids
 	}
 	busy := func() {
 		want := v.served() + 200
@@ -203,9 +208,16 @@ func testService(p publisher) {
 	}
 	p.run(0, "", "restart", "web")
 	p.await("the web application", v.get)
-	p.run(0, "", "destroy", "web", "--force")
-	p.run(0, "", "destroy", "db", "--force")
-	p.run(0, "", "network", "remove", "shop")
+}
+
+// destroyAll also shows the containers' output if the test has failed.
+func (s *shell) destroyAll() {
+	for _, ctid := range strings.Fields(s.c.Run(s, s.Context(), "list", "-a", "-1")) {
+		if s.Failed() {
+			s.run(0, "", "logs", ctid, "--tail", "2K")
+		}
+		s.run(0, "", "destroy", ctid, "--force")
+	}
 }
 
 func TestApplications(t *testing.T) {
@@ -213,7 +225,11 @@ func TestApplications(t *testing.T) {
 	for _, part := range []struct {
 		name string
 		test func(publisher)
-	}{{"service", testService}, {"settings", testSettings}, {"refusals", testRefusals}, {"rebuild", testRebuild}, {"copies", testCopies}} {
-		t.Run(part.name, func(t *testing.T) { part.test(p.in(t)) })
+	}{{"service", testService}, {"settings", testSettings}, {"refusals", testRefusals}, {"rebuild", testRebuild}, {"copies", testCopies}, {"scratch", testScratch}} {
+		t.Run(part.name, func(t *testing.T) {
+			p := p.in(t)
+			defer p.destroyAll()
+			part.test(p)
+		})
 	}
 }

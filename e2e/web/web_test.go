@@ -93,7 +93,7 @@ func TestBrowser(t *testing.T) {
 	}
 	suite(t, "moves", false)
 	t.Run("together", func(t *testing.T) {
-		for _, name := range []string{"backups", "containers", "cluster"} {
+		for _, name := range []string{"backups", "containers", "cluster", "applications"} {
 			suite(t, name, true)
 		}
 	})

@@ -91,6 +91,9 @@ var (
 		"RestoreContainerSnapshot": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.RestoreContainerSnapshot(w.ctx, &vzpb.ContainerSnapshotRequest{OpKey: w.opKey(), Name: "priv", Snapshot: "old"}))
 		},
+		"RebuildContainer": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.RebuildContainer(w.ctx, &vzpb.RebuildRequest{OpKey: w.opKey(), Name: "priv"}))
+		},
 		"DeleteContainerSnapshot": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.DeleteContainerSnapshot(w.ctx, &vzpb.ContainerSnapshotRequest{OpKey: w.opKey(), Name: "priv", Snapshot: "old"}))
 		},

@@ -3,7 +3,8 @@
 set -eu
 [[ $1 == postgres ]] || exec "$@"
 if [[ $(id -u) == 0 ]]; then
-	chown -R postgres: "$PGDATA"
+	mkdir -p /run/postgresql
+	chown -R postgres: "$PGDATA" /run/postgresql
 	chmod 700 "$PGDATA"
 	exec setpriv --reuid postgres --regid postgres --init-groups "$0" "$@"
 fi
@@ -16,5 +17,4 @@ if [[ ! -s $PGDATA/PG_VERSION ]]; then
 	echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
 	printf '%s\n' "listen_addresses = '*'" 'jit = off' >>"$PGDATA/postgresql.conf"
 fi
-mkdir -p /run/postgresql
 exec "$@"

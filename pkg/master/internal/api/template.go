@@ -223,7 +223,7 @@ func (s *Server) RemoveTemplate(ctx context.Context, r *vzpb.RemoveTemplateReque
 		}
 		for c := range tx.State().Containers().All() {
 			if c.Awaits().Template == t.Name {
-				return "", rpcerr.Refuse("template %s: container %s is being created from it; wait for that, or destroy the container", t.Name, record.Label(c))
+				return "", rpcerr.Refuse("template %s: container %s is being created or rebuilt from it; wait for that, or destroy the container", t.Name, record.Label(c))
 			}
 		}
 		for b := range tx.State().Batches().All() {

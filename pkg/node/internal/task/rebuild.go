@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 
@@ -61,14 +62,17 @@ func (t *taskRun) refuseDataLoss(ctx context.Context) error {
 	return err
 }
 
+// How long a container has to shut down before its root is replaced. An agent that is starting must not let its lease run out.
+const shutdownPatience, recoveryPatience = 90 * time.Second, 5 * time.Second
+
 // shutDown asks the processes to end if the task replaces only the root: what they have not written to their volumes yet would be lost.
 // The swap kills whatever is left.
-func (r *Runner) shutDown(ctx context.Context, c cluster.Container) (warning string) {
+func (r *Runner) shutDown(ctx context.Context, c cluster.Container, patience time.Duration) (warning string) {
 	if snap, _ := c.FindSnapshot(c.Task.Snapshot); c.Task.Rebuild == nil && !snap.RootOnly {
 		return ""
 	}
 	if _, st, pid, err := r.boxes.Running(c.CTID); err == nil && st == libcontainer.Running {
-		c.StopTimeout = 0 // that of an earlier order
+		c.StopTimeout = patience
 		warning, _ = r.boxes.AskToHalt(context.WithoutCancel(ctx), c, pid)
 	}
 	return warning

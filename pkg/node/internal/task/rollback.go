@@ -62,7 +62,7 @@ func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
 		return errors.Join(err, sys.RemoveIfThere(t.journalPath(c.CTID)))
 	}
 	t.Progress("replacing its files", 0, 0)
-	t.warn(t.shutDown(ctx, c))
+	t.warn(t.shutDown(ctx, c, shutdownPatience))
 	switch err = t.swapVolumes(context.WithoutCancel(ctx), c, t.result); {
 	case err == nil:
 		return nil
