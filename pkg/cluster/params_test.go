@@ -32,7 +32,7 @@ func TestTakeAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := full()
-	want.Template, want.Storage, want.Privileged, want.Net.MAC = "", "", false, ""
+	want.Template, want.Storage, want.Privileged, want.Net.MAC, want.Application = "", "", false, "", false
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}

@@ -33,7 +33,15 @@ await step("an OCI image is uploaded, and runs as an application", async () => {
   }
   await menu("Containers");
   await press("New container");
-  await fill({ Name: "greeter", Template: "greeter-1", CPUs: "0.2", Memory: "128M", Disk: "256M", Network: "default", "Application:": true });
+  await fill({
+    Name: "greeter",
+    Template: "greeter-1",
+    CPUs: "0.2",
+    Memory: "128M",
+    Disk: "256M",
+    Network: "default",
+    "Application:": true,
+  });
   await fill({ Variables: `WORD=${markup}\nTOKEN=hush`, "Data directory": "/data", "Data size": "32M" });
   await submit("Create");
   await sees("greeter was created", notices);

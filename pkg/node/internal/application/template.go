@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"path"
 
 	securejoin "github.com/cyphar/filepath-securejoin"
@@ -34,7 +35,7 @@ func CheckTemplate(ctx context.Context, c cluster.Container, file string) (refus
 		return nil, err
 	}
 	defer f.Close()
-	o, err := readOutline(ctx, f)
+	o, err := readOutline(ctx, io.NewSectionReader(f, 0, math.MaxInt64)) // from its beginning
 	if err != nil {
 		return nil, err
 	}
