@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
 // reporter says how it was started and how it is stopped. It leaves orphans behind, and crashes on request.
@@ -99,7 +100,7 @@ func testRefusals(p publisher) {
 
 func testRebuild(p publisher) {
 	image := p.push("tools/moving:stable", reporterImage("first"))
-	p.run(0, "runs", "create", "app", "--image", image, dataVolume, "--start")
+	p.run(0, "runs", "create", "app", "--image", image, dataVolume, "--on", "n1", "--start")
 	p.run(3, "no rebuild to undo", "rebuild", "app", "--undo")
 	p.run(0, "", "exec", "app", "echo mine >/note")
 	p.run(0, "", "snapshot", "create", "app", "early")
@@ -119,6 +120,10 @@ func testRebuild(p publisher) {
 	p.run(0, "", "stop", "app")
 	p.run(0, `rebuilt from moving-stable-[0-9a-f]{12}\n$`, "rebuild", "app", "--image", image)
 	p.run(0, "^early\nbefore-rebuild\n$", "snapshot", "list", "app", "-1")
+	p.run(0, "", "rebuild", "app", "--undo") // on XFS, where the snapshot is a tree of reflinks
+	p.run(0, "", "start", "app")
+	p.run(0, "^firstmine\nUSR1\nUSR1\nUSR1\n$", "exec", "app", "cat /release /note stops")
+	p.run(0, "", "rebuild", "app", "--image", image)
 	p.run(0, "", "snapshot", "restore", "app", "early")
 	p.run(0, `ostemplate:? +moving-stable\n`, "show", "app")
 	p.run(0, "", "destroy", "app")
@@ -127,6 +132,10 @@ func testRebuild(p publisher) {
 	p.run(4, `keeps data in "/data".*--force`, "rebuild", "loose", "--image", image)
 	p.run(0, "rebuilt", "rebuild", "loose", "--image", image, "--force")
 	p.run(0, "^started\n$", "exec", "loose", "cat starts")
+
+	p.run(0, "runs", "create", "shared", "--image", image, "--storage", lab.SharedStorageName, dataVolume, "--start")
+	p.run(0, "rebuilt", "rebuild", "shared", "--ostemplate", "moving-stable")
+	p.run(0, "^firstfrom the image\nUSR1\n$", "exec", "shared", "cat /release seed stops")
 }
 
 // testCopies begins with an archive of 'docker save'. Every copy of the container must run as its original does.
@@ -157,4 +166,7 @@ func testScratch(p publisher) {
 	p.run(0, "stopped\n$", "stop", "httpd")
 	p.run(0, "", "migrate", "httpd", "--mode", "cold")
 	p.awaitLog("httpd", "response:200.*response:200")
+	p.run(0, "rebuilt", "rebuild", "httpd", "--image", image)
+	p.run(0, "runs", "start", "httpd")
+	p.await("the server", v.get)
 }

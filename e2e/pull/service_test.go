@@ -221,7 +221,7 @@ func (s *shell) destroyAll() {
 }
 
 func TestApplications(t *testing.T) {
-	p := newPublisher(t, harness.Suite{Lab: lab.Config{Name: "pull", Masters: 1, Nodes: 2}}.Start(t))
+	p := newPublisher(t, harness.Suite{Lab: lab.Config{Name: "pull", Masters: 1, Nodes: 2, Unlike: true, SharedStorage: true}}.Start(t))
 	for _, part := range []struct {
 		name string
 		test func(publisher)

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"reflect"
@@ -127,5 +128,28 @@ func TestRebuildOrders(t *testing.T) {
 		protect := spec(func(s *cluster.Spec) { s.Protect = true })
 		w.succeeds(operator.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: "db", SpecJson: protect, Fields: []string{cluster.FieldProtect}}))
 		w.refusedFor("protected", rebuild(""))
+	})
+}
+
+// An operator must not choose what a privileged container runs.
+func TestImageOfAnAdminsTemplate(t *testing.T) {
+	withOperator(t, func(w *world, admin, operator vzpb.ClusterClient) {
+		for i, step := range []struct {
+			by          vzpb.ClusterClient
+			image, want string // a user
+		}{{operator, "otto", "otto"}, {admin, "", ""}, {operator, "otto", ""}, {admin, "ada", "ada"}, {operator, "otto", "ada"}, {admin, "", "ada"}} {
+			h := &vzpb.ImportTemplateRequest_Header{OpKey: w.opKey(), Name: "app", Size: 1}
+			if step.image != "" {
+				h.ImageJson, _ = json.Marshal(cluster.Image{ID: "same", User: step.image})
+			}
+			stream, err := step.by.ImportTemplate(w.ctx)
+			w.succeeds(nil, err)
+			_ = stream.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: h}})
+			_ = stream.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: []byte("x")}})
+			w.succeeds(stream.CloseAndRecv())
+			if got, _ := w.state().Templates().Get("app"); cmp.Or(got.Image, &cluster.Image{}).User != step.want {
+				t.Errorf("step %d: %+v, want the user %q", i, got.Image, step.want)
+			}
+		}
 	})
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -93,7 +92,10 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 			}
 			tx.Templates().Put(t)
 		case role == cluster.RoleAdmin:
-			old.Importer, old.Image = role, cmp.Or(image, old.Image)
+			if image != nil || old.Importer == cluster.RoleOperator { // the admin vouches only for what has come now
+				old.Image = image
+			}
+			old.Importer = role
 			tx.Templates().Put(old)
 		case image != nil && old.Image == nil && old.Importer == cluster.RoleOperator: // an admin's may become a privileged container
 			old.Image = image

@@ -68,10 +68,10 @@ func (k *Client) Read(ctid, after string, limit int64) (*vzpb.ConsoleLogResponse
 		var c cursor
 		_, _ = fmt.Sscanf(after, "%d.%x", &c.offset, &c.head) // any other text names no place
 		switch {
-		case total == 0: // it has not arrived with its container yet
+		case total == 0, c.offset > now.size && now.cursorAt(c.offset) == c: // it has not arrived with its container yet
 			return &vzpb.ConsoleLogResponse{Cursor: after}, nil
 		case c.offset > 0 && now.cursorAt(c.offset) == c:
-			from = old.size + min(c.offset, now.size)
+			from = old.size + c.offset
 		case c.offset >= 0 && old.cursorAt(c.offset) == c:
 			from = min(c.offset, old.size)
 		default:

@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
@@ -30,6 +31,9 @@ func (t *taskRun) rebuild(ctx context.Context) error {
 	}
 	fill := func(ctx context.Context, _, root string, _ tartree.Options) error {
 		var omitted unpack.Omissions
+		if err := os.Lchown(root, int(next.IDBase), int(next.IDBase)); err != nil { // an image need not have an entry for it
+			return err
+		}
 		if err := t.FillRoot(ctx, next, tar, root, &omitted); err != nil {
 			return err
 		}
