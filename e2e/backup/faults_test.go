@@ -95,22 +95,6 @@ func testKilledInRestore(s site, layout []string) {
 	s.oneCopy(ctid)
 }
 
-// A rebuild that is interrupted has either changed nothing, or is finished and can be undone.
-func testKilledInRebuild(s site) {
-	ctid := s.small("web", "--volume", "v,mp=/v,size=32M")
-	s.sh("web", "echo kept >/v/data")
-	const rebuild = "rebuild web --ostemplate busybox"
-	s.contains(s.killedAt(failpoint.HostCapture.Before(), 4, rebuild), "restarted")
-	s.holds("web", "one", "one")
-	for _, p := range []failpoint.Point{failpoint.HostRetire.Before(), failpoint.HostLive.Before(), failpoint.HostLive.After()} {
-		s.killedAt(p, 0, rebuild)
-		s.equal("the volume beside a new root", s.sh("web", "test ! -e /data && cat /v/data"), "kept")
-		s.killedAt(p, 0, "rebuild web --undo")
-		s.holds("web", "one", "none")
-	}
-	s.oneCopy(ctid)
-}
-
 func testFullDisk(s site) {
 	ctid := s.small("web")
 	s.sh("web", "head -c 60000000 /dev/urandom >/big; head -c 20000000 /dev/urandom >/dev/shm/big; sync")

@@ -223,7 +223,6 @@ func TestOwnDisks(t *testing.T) {
 		s.test("FileSystems/"+layout.name, func(s site) { testFileSystems(s, layout.args) })
 		s.test("KilledInRestore/"+layout.name, func(s site) { testKilledInRestore(s, layout.args) })
 	}
-	s.test("KilledInRebuild", testKilledInRebuild)
 	s.test("VolumeCopies", testVolumeCopies)
 	s.test("VolumeSnapshots", testVolumeSnapshots)
 	s.test("VolumeRollback", func(s site) { testVolumeRollback(s, ",layout=image") })

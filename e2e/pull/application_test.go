@@ -126,7 +126,7 @@ func testRebuild(p publisher) {
 	p.run(0, "", "rebuild", "app", "--image", image)
 	p.run(0, "", "snapshot", "restore", "app", "early")
 	p.run(0, `ostemplate:? +moving-stable\n`, "show", "app")
-	p.run(0, "", "destroy", "app")
+	p.run(0, "", "destroy", "app", "--force")
 
 	p.run(0, `keeps data in "/data", which is on no volume`, "create", "loose", "--image", image, "--layout", "image", "--start")
 	p.run(4, `keeps data in "/data".*--force`, "rebuild", "loose", "--image", image)

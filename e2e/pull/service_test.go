@@ -221,11 +221,12 @@ func (s *shell) destroyAll() {
 }
 
 func TestApplications(t *testing.T) {
-	p := newPublisher(t, harness.Suite{Lab: lab.Config{Name: "pull", Masters: 1, Nodes: 2, Unlike: true, SharedStorage: true}}.Start(t))
+	p := newPublisher(t, harness.Suite{Lab: lab.Config{Name: "pull", Masters: 1, Nodes: 2, Unlike: true, SharedStorage: true}, Traps: "failpoints"}.Start(t))
 	for _, part := range []struct {
 		name string
 		test func(publisher)
-	}{{"service", testService}, {"settings", testSettings}, {"refusals", testRefusals}, {"rebuild", testRebuild}, {"copies", testCopies}, {"scratch", testScratch}} {
+	}{{"service", testService}, {"settings", testSettings}, {"refusals", testRefusals}, {"rebuild", testRebuild}, {"crashes", testCrashes},
+		{"copies", testCopies}, {"scratch", testScratch}} {
 		t.Run(part.name, func(t *testing.T) {
 			p := p.in(t)
 			defer p.destroyAll()

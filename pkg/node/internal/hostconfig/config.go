@@ -122,11 +122,6 @@ func (c Config) StorageMarker(name string) string {
 	return filepath.Join(c.DataDir, "lib", "storage", fmt.Sprintf("%x", sha256.Sum256([]byte(filepath.Clean(c.Storage[name])))))
 }
 
-// TemplateFile is where the agent keeps the template with that digest.
-func (c Config) TemplateFile(digest string) string {
-	return filepath.Join(c.DataDir, "template", filepath.Base(digest)+".tar")
-}
-
 // LogDir holds the console logs.
 func (c Config) LogDir() string { return filepath.Join(c.DataDir, "log") }
 

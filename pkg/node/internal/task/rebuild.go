@@ -22,7 +22,7 @@ import (
 func (t *taskRun) rebuild(ctx context.Context) error {
 	to, next := t.c.Task.Rebuild, t.c
 	next.Spec.Template, next.Digest, next.Image = to.Template, to.Digest, to.Image
-	tar := t.cfg.TemplateFile(to.Digest)
+	tar := t.templateFile(to.Digest)
 	if !sys.Exists(tar) {
 		return fmt.Errorf("the template %s could not be fetched; see the agent's log, and whether its disk is full", to.Template)
 	}

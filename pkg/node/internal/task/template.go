@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 
@@ -17,6 +18,11 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 )
+
+// templateFile is where the agent keeps the template with that digest.
+func (r *Runner) templateFile(digest string) string {
+	return filepath.Join(r.cfg.DataDir, "template", filepath.Base(digest)+".tar")
+}
 
 // FillRoot makes an empty directory the root of c, from the template in a file.
 func (r *Runner) FillRoot(ctx context.Context, c cluster.Container, templateTar, root string, omitted *unpack.Omissions) error {
@@ -87,5 +93,5 @@ func (r *Runner) CheckTemplate(ctx context.Context, c cluster.Container) (refusa
 	if ctx, err = r.copies.Filling(ctx, c, map[string]storage.Volume{"": {}}); err != nil { // it is decompressed into a file
 		return nil, err
 	}
-	return application.CheckTemplate(ctx, c, r.cfg.TemplateFile(c.Digest))
+	return application.CheckTemplate(ctx, c, r.templateFile(c.Digest))
 }
