@@ -573,11 +573,11 @@ suites:
     guards: [internal/child, internal/frontend/rootfs, pkg/node/unpack, pkg/backup]
   - name: pull
     groups: [long]
-    minutes: 1.3
+    minutes: 5
     load: waits
     packages: [./e2e/pull]
-    needs: [lab, image-servers, debian-13-systemd]
-    guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh]
+    needs: [failpoints, image-servers, debian-13-systemd, debian-postgres]
+    guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh, pkg/node/internal/application, pkg/node/internal/task, pkg/node/internal/console]
   - name: bounds
     groups: [long]
     minutes: 10

@@ -2844,6 +2844,7 @@ type ConsoleLogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	MaxBytes      uint64                 `protobuf:"varint,2,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	After         string                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"` // the cursor of an earlier answer: return what has followed, from its beginning
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2892,9 +2893,18 @@ func (x *ConsoleLogRequest) GetMaxBytes() uint64 {
 	return 0
 }
 
+func (x *ConsoleLogRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
 type ConsoleLogResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Cursor        string                 `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"` // the end of data, on any node that the container moves to. Empty from an agent or master before store format 6
+	Gap           bool                   `protobuf:"varint,3,opt,name=gap,proto3" json:"gap,omitempty"`      // the log no longer has the place of `after`, so output may be missing before data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2934,6 +2944,20 @@ func (x *ConsoleLogResponse) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *ConsoleLogResponse) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ConsoleLogResponse) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
 }
 
 type CheckContainerRequest struct {
@@ -5838,7 +5862,8 @@ type ImportTemplateRequest_Header struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Size          uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"` // bytes
+	Size          uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`                           // bytes
+	ImageJson     []byte                 `protobuf:"bytes,4,opt,name=image_json,json=imageJson,proto3" json:"image_json,omitempty"` // cluster.Image, if it was made from one. Dropped before store format 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5892,6 +5917,13 @@ func (x *ImportTemplateRequest_Header) GetSize() uint64 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *ImportTemplateRequest_Header) GetImageJson() []byte {
+	if x != nil {
+		return x.ImageJson
+	}
+	return nil
 }
 
 type ExecRequest_Start struct {
@@ -6139,14 +6171,16 @@ const file_cluster_proto_rawDesc = "" +
 	"\x15RemoveTemplateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
-	"\x16RemoveTemplateResponse\"\xbd\x01\n" +
+	"\x16RemoveTemplateResponse\"\xdc\x01\n" +
 	"\x15ImportTemplateRequest\x12=\n" +
 	"\x06header\x18\x01 \x01(\v2#.vz.v1.ImportTemplateRequest.HeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1aG\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1af\n" +
 	"\x06Header\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x1d\n" +
+	"\n" +
+	"image_json\x18\x04 \x01(\fR\timageJsonB\x06\n" +
 	"\x04part\"\xd2\x02\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
@@ -6242,12 +6276,15 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06stdout\x18\x01 \x01(\fH\x00R\x06stdout\x12\x18\n" +
 	"\x06stderr\x18\x02 \x01(\fH\x00R\x06stderr\x12\x1d\n" +
 	"\texit_code\x18\x03 \x01(\x05H\x00R\bexitCodeB\x06\n" +
-	"\x04part\"D\n" +
+	"\x04part\"Z\n" +
 	"\x11ConsoleLogRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
-	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\"(\n" +
+	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\"R\n" +
 	"\x12ConsoleLogResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\";\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x10\n" +
+	"\x03gap\x18\x03 \x01(\bR\x03gap\";\n" +
 	"\x15CheckContainerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"W\n" +
@@ -6428,7 +6465,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xb2q\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xb8r\n" +
 	"\aCluster\x12C\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\f\xea\xe0\x18\b\b\x01\x10\x010\x01`\x01\x12J\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\n" +
@@ -6482,7 +6519,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\x10SuspendContainer\x12\x12.vz.v1.TaskRequest\x1a\x18.vz.v1.ContainerResponse\"/\xea\xe0\x18\f\b\x020\x02:\x04nameP\x01\xf2\xe0\x18\x1b\b\x01\x10\t\"\x15suspend the container\x12\x91\x01\n" +
 	"\x17CreateContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\";\xea\xe0\x18\x1c\b\x020\x02:\x04nameB\bsnapshotB\x06memory\xf2\xe0\x18\x17\b\x01\x10\t\"\x11create a snapshot\x12\x96\x01\n" +
 	"\x18RestoreContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"?\xea\xe0\x18\x1f\b\x020\x02:\x04nameB\bsnapshotB\tno_memory\xf2\xe0\x18\x18\b\x01\x10\t\"\x12restore a snapshot\x12\x89\x01\n" +
-	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"3\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\xf2\xe0\x18\x17\b\x01\x10\x01\"\x11delete a snapshot\x12u\n" +
+	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"3\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\xf2\xe0\x18\x17\b\x01\x10\x01\"\x11delete a snapshot\x12\x83\x01\n" +
+	"\x10RebuildContainer\x12\x15.vz.v1.RebuildRequest\x1a\x18.vz.v1.ContainerResponse\">\xea\xe0\x18\x1b\b\x020\x02:\x04nameB\btemplateB\x05force\xf2\xe0\x18\x1b\b\x01\x10\t\"\x15rebuild the container\x12u\n" +
 	"\fDeleteVolume\x12\x1a.vz.v1.DeleteVolumeRequest\x1a\x18.vz.v1.ContainerResponse\"/\xea\xe0\x18\x12\b\x020\x02:\x04nameB\x06volume\xf2\xe0\x18\x15\b\x01\x10\t\"\x0fdelete a volume\x12s\n" +
 	"\n" +
 	"MoveVolume\x12\x18.vz.v1.MoveVolumeRequest\x1a\x18.vz.v1.ContainerResponse\"1\xea\xe0\x18\x16\b\x020\x02:\x04nameB\x06volumeB\x02to\xf2\xe0\x18\x13\b\x01\x10\t\"\rmove a volume\x12\x83\x01\n" +
@@ -6751,66 +6789,67 @@ var file_cluster_proto_goTypes = []any{
 	(*ControlRollingRequest)(nil),        // 128: vz.v1.ControlRollingRequest
 	(*TaskRequest)(nil),                  // 129: vz.v1.TaskRequest
 	(*ContainerSnapshotRequest)(nil),     // 130: vz.v1.ContainerSnapshotRequest
-	(*BackupPolicyRequest)(nil),          // 131: vz.v1.BackupPolicyRequest
-	(*ListBackupPoliciesRequest)(nil),    // 132: vz.v1.ListBackupPoliciesRequest
-	(*BackupQuery)(nil),                  // 133: vz.v1.BackupQuery
-	(*RestoreStoredRequest)(nil),         // 134: vz.v1.RestoreStoredRequest
-	(*PlanRecoveryRequest)(nil),          // 135: vz.v1.PlanRecoveryRequest
-	(*RecoverNodeRequest)(nil),           // 136: vz.v1.RecoverNodeRequest
-	(*SetNotifyTargetRequest)(nil),       // 137: vz.v1.SetNotifyTargetRequest
-	(*RemoveNotifyTargetRequest)(nil),    // 138: vz.v1.RemoveNotifyTargetRequest
-	(*TestNotifyTargetRequest)(nil),      // 139: vz.v1.TestNotifyTargetRequest
-	(*ListNotifyTargetsRequest)(nil),     // 140: vz.v1.ListNotifyTargetsRequest
-	(*WatchTaskRequest)(nil),             // 141: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 142: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 143: vz.v1.CloneRequest
-	(*FailoverRequest)(nil),              // 144: vz.v1.FailoverRequest
-	(*ListCopiesRequest)(nil),            // 145: vz.v1.ListCopiesRequest
-	(*AdoptRequest)(nil),                 // 146: vz.v1.AdoptRequest
-	(*DropKeptRequest)(nil),              // 147: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),     // 148: vz.v1.PrepareEvacuationRequest
-	(*AddUserRequest)(nil),               // 149: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 150: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 151: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 152: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 153: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 154: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 155: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 156: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 157: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 158: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 159: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 160: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 161: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 162: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 163: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 164: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 165: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 166: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 167: vz.v1.RemoveForwardResponse
-	(*SecurityGroupResponse)(nil),        // 168: vz.v1.SecurityGroupResponse
-	(*ListSecurityGroupsResponse)(nil),   // 169: vz.v1.ListSecurityGroupsResponse
-	(*RemoveSecurityGroupResponse)(nil),  // 170: vz.v1.RemoveSecurityGroupResponse
-	(*MaintenanceResponse)(nil),          // 171: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 172: vz.v1.RollingResponse
-	(*BackupPoliciesResponse)(nil),       // 173: vz.v1.BackupPoliciesResponse
-	(*ListBackupsResponse)(nil),          // 174: vz.v1.ListBackupsResponse
-	(*BackupResponse)(nil),               // 175: vz.v1.BackupResponse
-	(*PlanRecoveryResponse)(nil),         // 176: vz.v1.PlanRecoveryResponse
-	(*NotifyTargetsResponse)(nil),        // 177: vz.v1.NotifyTargetsResponse
-	(*TaskStatus)(nil),                   // 178: vz.v1.TaskStatus
-	(*ListCopiesResponse)(nil),           // 179: vz.v1.ListCopiesResponse
-	(*PrepareEvacuationResponse)(nil),    // 180: vz.v1.PrepareEvacuationResponse
-	(*UserResponse)(nil),                 // 181: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 182: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 183: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 184: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 185: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 186: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 187: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 188: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 189: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 190: vz.v1.GetUsageHistoryResponse
+	(*RebuildRequest)(nil),               // 131: vz.v1.RebuildRequest
+	(*BackupPolicyRequest)(nil),          // 132: vz.v1.BackupPolicyRequest
+	(*ListBackupPoliciesRequest)(nil),    // 133: vz.v1.ListBackupPoliciesRequest
+	(*BackupQuery)(nil),                  // 134: vz.v1.BackupQuery
+	(*RestoreStoredRequest)(nil),         // 135: vz.v1.RestoreStoredRequest
+	(*PlanRecoveryRequest)(nil),          // 136: vz.v1.PlanRecoveryRequest
+	(*RecoverNodeRequest)(nil),           // 137: vz.v1.RecoverNodeRequest
+	(*SetNotifyTargetRequest)(nil),       // 138: vz.v1.SetNotifyTargetRequest
+	(*RemoveNotifyTargetRequest)(nil),    // 139: vz.v1.RemoveNotifyTargetRequest
+	(*TestNotifyTargetRequest)(nil),      // 140: vz.v1.TestNotifyTargetRequest
+	(*ListNotifyTargetsRequest)(nil),     // 141: vz.v1.ListNotifyTargetsRequest
+	(*WatchTaskRequest)(nil),             // 142: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 143: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 144: vz.v1.CloneRequest
+	(*FailoverRequest)(nil),              // 145: vz.v1.FailoverRequest
+	(*ListCopiesRequest)(nil),            // 146: vz.v1.ListCopiesRequest
+	(*AdoptRequest)(nil),                 // 147: vz.v1.AdoptRequest
+	(*DropKeptRequest)(nil),              // 148: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 149: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 150: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 151: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 152: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 153: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 154: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 155: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 156: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 157: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 158: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 159: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 160: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 161: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 162: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 163: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 164: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 165: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 166: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 167: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 168: vz.v1.RemoveForwardResponse
+	(*SecurityGroupResponse)(nil),        // 169: vz.v1.SecurityGroupResponse
+	(*ListSecurityGroupsResponse)(nil),   // 170: vz.v1.ListSecurityGroupsResponse
+	(*RemoveSecurityGroupResponse)(nil),  // 171: vz.v1.RemoveSecurityGroupResponse
+	(*MaintenanceResponse)(nil),          // 172: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 173: vz.v1.RollingResponse
+	(*BackupPoliciesResponse)(nil),       // 174: vz.v1.BackupPoliciesResponse
+	(*ListBackupsResponse)(nil),          // 175: vz.v1.ListBackupsResponse
+	(*BackupResponse)(nil),               // 176: vz.v1.BackupResponse
+	(*PlanRecoveryResponse)(nil),         // 177: vz.v1.PlanRecoveryResponse
+	(*NotifyTargetsResponse)(nil),        // 178: vz.v1.NotifyTargetsResponse
+	(*TaskStatus)(nil),                   // 179: vz.v1.TaskStatus
+	(*ListCopiesResponse)(nil),           // 180: vz.v1.ListCopiesResponse
+	(*PrepareEvacuationResponse)(nil),    // 181: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 182: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 183: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 184: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 185: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 186: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 187: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 188: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 189: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 190: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 191: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -6873,225 +6912,227 @@ var file_cluster_proto_depIdxs = []int32{
 	130, // 57: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
 	130, // 58: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
 	130, // 59: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	41,  // 60: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
-	42,  // 61: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
-	109, // 62: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	109, // 63: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	131, // 64: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
-	132, // 65: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
-	133, // 66: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
-	133, // 67: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
-	134, // 68: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
-	135, // 69: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
-	136, // 70: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
-	137, // 71: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
-	138, // 72: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
-	139, // 73: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
-	140, // 74: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
-	129, // 75: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	141, // 76: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	129, // 77: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	142, // 78: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	143, // 79: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	45,  // 80: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	47,  // 81: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	49,  // 82: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	49,  // 83: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
-	51,  // 84: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	53,  // 85: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 86: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 87: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 88: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 89: vz.v1.Cluster.RunBatch:input_type -> vz.v1.RunBatchRequest
-	8,   // 90: vz.v1.Cluster.WatchBatch:input_type -> vz.v1.WatchBatchRequest
-	10,  // 91: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	11,  // 92: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	13,  // 93: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	14,  // 94: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	16,  // 95: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
-	17,  // 96: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
-	19,  // 97: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	54,  // 98: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	56,  // 99: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	58,  // 100: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	60,  // 101: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	61,  // 102: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	63,  // 103: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	65,  // 104: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	144, // 105: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
-	145, // 106: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
-	146, // 107: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
-	147, // 108: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
-	148, // 109: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
-	86,  // 110: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	87,  // 111: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	67,  // 112: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	149, // 113: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	150, // 114: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	151, // 115: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	152, // 116: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	153, // 117: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	154, // 118: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	155, // 119: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	156, // 120: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	157, // 121: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	158, // 122: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	159, // 123: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	159, // 124: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	69,  // 125: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	71,  // 126: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	73,  // 127: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	75,  // 128: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	77,  // 129: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	79,  // 130: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	80,  // 131: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	81,  // 132: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	83,  // 133: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	160, // 134: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	161, // 135: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	161, // 136: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	84,  // 137: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	89,  // 138: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	33,  // 139: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	90,  // 140: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	92,  // 141: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	92,  // 142: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	94,  // 143: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
-	95,  // 144: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
-	97,  // 145: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	98,  // 146: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	100, // 147: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	101, // 148: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	22,  // 149: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	24,  // 150: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	25,  // 151: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	162, // 152: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	163, // 153: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	162, // 154: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	164, // 155: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	165, // 156: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	166, // 157: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	167, // 158: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	168, // 159: vz.v1.Cluster.CreateSecurityGroup:output_type -> vz.v1.SecurityGroupResponse
-	169, // 160: vz.v1.Cluster.ListSecurityGroups:output_type -> vz.v1.ListSecurityGroupsResponse
-	168, // 161: vz.v1.Cluster.SetSecurityGroup:output_type -> vz.v1.SecurityGroupResponse
-	170, // 162: vz.v1.Cluster.RemoveSecurityGroup:output_type -> vz.v1.RemoveSecurityGroupResponse
-	171, // 163: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	171, // 164: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	171, // 165: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	171, // 166: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	171, // 167: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	172, // 168: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	172, // 169: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
-	172, // 170: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	172, // 171: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	28,  // 172: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	29,  // 173: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	31,  // 174: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	34,  // 175: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 176: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	34,  // 177: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 178: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 179: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 180: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 181: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 182: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	44,  // 183: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	34,  // 184: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 185: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 186: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 187: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	34,  // 188: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 189: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	34,  // 190: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	34,  // 191: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	173, // 192: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	173, // 193: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	174, // 194: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	175, // 195: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	34,  // 196: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	176, // 197: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
-	9,   // 198: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
-	177, // 199: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	177, // 200: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	177, // 201: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	177, // 202: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	34,  // 203: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	178, // 204: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	178, // 205: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	34,  // 206: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	178, // 207: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	46,  // 208: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	48,  // 209: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	50,  // 210: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	50,  // 211: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	52,  // 212: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	50,  // 213: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 214: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 215: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 216: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 217: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
-	9,   // 218: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
-	12,  // 219: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 220: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	15,  // 221: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 222: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	18,  // 223: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	18,  // 224: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	20,  // 225: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	55,  // 226: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	57,  // 227: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	59,  // 228: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	59,  // 229: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	62,  // 230: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	64,  // 231: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	66,  // 232: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	34,  // 233: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	179, // 234: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
-	34,  // 235: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
-	34,  // 236: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	180, // 237: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	88,  // 238: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	88,  // 239: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	68,  // 240: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	181, // 241: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	181, // 242: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	181, // 243: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	182, // 244: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	183, // 245: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	184, // 246: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	185, // 247: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	186, // 248: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	184, // 249: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	187, // 250: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	188, // 251: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	188, // 252: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	70,  // 253: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	72,  // 254: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	74,  // 255: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	76,  // 256: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	78,  // 257: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 258: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	78,  // 259: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	82,  // 260: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	82,  // 261: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	189, // 262: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	190, // 263: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	190, // 264: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	85,  // 265: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	25,  // 266: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	36,  // 267: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	91,  // 268: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	93,  // 269: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	93,  // 270: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	96,  // 271: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
-	96,  // 272: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
-	99,  // 273: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	99,  // 274: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 275: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	102, // 276: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	149, // [149:277] is the sub-list for method output_type
-	21,  // [21:149] is the sub-list for method input_type
+	131, // 60: vz.v1.Cluster.RebuildContainer:input_type -> vz.v1.RebuildRequest
+	41,  // 61: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
+	42,  // 62: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
+	109, // 63: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	109, // 64: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	132, // 65: vz.v1.Cluster.SetBackupPolicy:input_type -> vz.v1.BackupPolicyRequest
+	133, // 66: vz.v1.Cluster.ListBackupPolicies:input_type -> vz.v1.ListBackupPoliciesRequest
+	134, // 67: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
+	134, // 68: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
+	135, // 69: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
+	136, // 70: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
+	137, // 71: vz.v1.Cluster.RecoverNode:input_type -> vz.v1.RecoverNodeRequest
+	138, // 72: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
+	139, // 73: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
+	140, // 74: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
+	141, // 75: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
+	129, // 76: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	142, // 77: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	129, // 78: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	143, // 79: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	144, // 80: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	45,  // 81: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	47,  // 82: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	49,  // 83: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	49,  // 84: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
+	51,  // 85: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	53,  // 86: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 87: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 88: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 89: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 90: vz.v1.Cluster.RunBatch:input_type -> vz.v1.RunBatchRequest
+	8,   // 91: vz.v1.Cluster.WatchBatch:input_type -> vz.v1.WatchBatchRequest
+	10,  // 92: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	11,  // 93: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	13,  // 94: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	14,  // 95: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	16,  // 96: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	17,  // 97: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	19,  // 98: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	54,  // 99: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	56,  // 100: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	58,  // 101: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	60,  // 102: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	61,  // 103: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	63,  // 104: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	65,  // 105: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	145, // 106: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
+	146, // 107: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
+	147, // 108: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
+	148, // 109: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	149, // 110: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	86,  // 111: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	87,  // 112: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	67,  // 113: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	150, // 114: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	151, // 115: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	152, // 116: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	153, // 117: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	154, // 118: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	155, // 119: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	156, // 120: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	157, // 121: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	158, // 122: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	159, // 123: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	160, // 124: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	160, // 125: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	69,  // 126: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	71,  // 127: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	73,  // 128: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	75,  // 129: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	77,  // 130: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	79,  // 131: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	80,  // 132: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	81,  // 133: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	83,  // 134: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	161, // 135: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	162, // 136: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	162, // 137: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	84,  // 138: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	89,  // 139: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	33,  // 140: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	90,  // 141: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	92,  // 142: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	92,  // 143: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	94,  // 144: vz.v1.Cluster.GetPlacement:input_type -> vz.v1.GetPlacementRequest
+	95,  // 145: vz.v1.Cluster.SetPlacement:input_type -> vz.v1.SetPlacementRequest
+	97,  // 146: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	98,  // 147: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	100, // 148: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	101, // 149: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	22,  // 150: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	24,  // 151: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	25,  // 152: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	163, // 153: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	164, // 154: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	163, // 155: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	165, // 156: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	166, // 157: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	167, // 158: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	168, // 159: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	169, // 160: vz.v1.Cluster.CreateSecurityGroup:output_type -> vz.v1.SecurityGroupResponse
+	170, // 161: vz.v1.Cluster.ListSecurityGroups:output_type -> vz.v1.ListSecurityGroupsResponse
+	169, // 162: vz.v1.Cluster.SetSecurityGroup:output_type -> vz.v1.SecurityGroupResponse
+	171, // 163: vz.v1.Cluster.RemoveSecurityGroup:output_type -> vz.v1.RemoveSecurityGroupResponse
+	172, // 164: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	172, // 165: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	172, // 166: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	172, // 167: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	172, // 168: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	173, // 169: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	173, // 170: vz.v1.Cluster.PlanRolling:output_type -> vz.v1.RollingResponse
+	173, // 171: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	173, // 172: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	28,  // 173: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	29,  // 174: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	31,  // 175: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	34,  // 176: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 177: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	34,  // 178: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 179: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 180: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 181: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 182: vz.v1.Cluster.RestartContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 183: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	44,  // 184: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	34,  // 185: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 186: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 187: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 188: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	34,  // 189: vz.v1.Cluster.RebuildContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 190: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 191: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	34,  // 192: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	34,  // 193: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	174, // 194: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	174, // 195: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	175, // 196: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	176, // 197: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	34,  // 198: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	177, // 199: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	9,   // 200: vz.v1.Cluster.RecoverNode:output_type -> vz.v1.BatchResponse
+	178, // 201: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	178, // 202: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	178, // 203: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	178, // 204: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	34,  // 205: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	179, // 206: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	179, // 207: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	34,  // 208: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	179, // 209: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	46,  // 210: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	48,  // 211: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	50,  // 212: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	50,  // 213: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	52,  // 214: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	50,  // 215: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 216: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 217: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 218: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 219: vz.v1.Cluster.RunBatch:output_type -> vz.v1.BatchResponse
+	9,   // 220: vz.v1.Cluster.WatchBatch:output_type -> vz.v1.BatchResponse
+	12,  // 221: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 222: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	15,  // 223: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 224: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	18,  // 225: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	18,  // 226: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	20,  // 227: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	55,  // 228: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	57,  // 229: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	59,  // 230: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	59,  // 231: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	62,  // 232: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	64,  // 233: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	66,  // 234: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	34,  // 235: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	180, // 236: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
+	34,  // 237: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
+	34,  // 238: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	181, // 239: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	88,  // 240: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	88,  // 241: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	68,  // 242: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	182, // 243: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	182, // 244: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	182, // 245: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	183, // 246: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	184, // 247: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	185, // 248: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	186, // 249: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	187, // 250: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	185, // 251: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	188, // 252: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	189, // 253: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	189, // 254: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	70,  // 255: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	72,  // 256: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	74,  // 257: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	76,  // 258: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	78,  // 259: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 260: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	78,  // 261: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	82,  // 262: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	82,  // 263: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	190, // 264: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	191, // 265: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	191, // 266: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	85,  // 267: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	25,  // 268: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	36,  // 269: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	91,  // 270: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	93,  // 271: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	93,  // 272: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	96,  // 273: vz.v1.Cluster.GetPlacement:output_type -> vz.v1.PlacementResponse
+	96,  // 274: vz.v1.Cluster.SetPlacement:output_type -> vz.v1.PlacementResponse
+	99,  // 275: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	99,  // 276: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 277: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	102, // 278: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	150, // [150:279] is the sub-list for method output_type
+	21,  // [21:150] is the sub-list for method input_type
 	21,  // [21:21] is the sub-list for extension type_name
 	21,  // [21:21] is the sub-list for extension extendee
 	0,   // [0:21] is the sub-list for field type_name
