@@ -24,7 +24,7 @@ compiler                   | $compiler |
 page                       | |
 protoc                     | $protoc |
 checks                     | $compiler $protoc shellcheck jq=jq | promtool.sh
-runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs |
+runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs dnsmasq-base |
 criu                       | $criu | criu.sh
 criu-stock                 | $criu | criu.sh stock
 test-tools                 | $bootstrap $archives iptables ipset ethtool btrfs-progs xfsprogs busybox-static redis-tools openssh-client dropbear-bin runc libsqlite3-dev kmod curl=curl jq=jq | bridge-filter.sh
@@ -48,6 +48,7 @@ debian-12-systemd-nesting  | $bootstrap | template-systemd.sh debian-12-systemd-
 debian-13-outside          | $bootstrap $compiler bzip2 | template-outside.sh
 vm-debian-12               | $bootstrap $qemu | vm-images.sh debian-12
 vm-debian-13               | $bootstrap $qemu | vm-images.sh debian-13
+vm-zfs                     | $bootstrap $qemu | vm-zfs.sh
 storage-servers            | $bootstrap | storage-servers.sh
 "
 
