@@ -1,5 +1,5 @@
 #!/bin/bash
-# vm-images.sh RELEASE...: builds what e2e/vm boots, for debian-12 and debian-13. In $VZ_CACHE/vm/RELEASE:
+# vm-images.sh RELEASE...: builds what e2e/vm boots, for debian-12, debian-13 and debian-13-zfs. In $VZ_CACHE/vm/RELEASE:
 #
 #   root/      a host with systemd, udev, sshd and AppArmor's stock profiles
 #   vmlinux    the release's stock kernel, decompressed here because that is slow under emulation
@@ -7,13 +7,14 @@
 #   initrd     mounts the root disk
 #
 # Kernels are kept apart from roots, so that a host can reboot into another release's kernel.
+# debian-13-zfs also has LXC, iptables, rsync and the tools of OpenZFS, whose modules vm-zfs.sh builds.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=common.sh
 . "$here/common.sh"
 
 build_root() {
-	local suite=$1 mirror
+	local suite=$1 packages=$2 mirror
 	apt_lists
 	mirror=$(debian_mirror) || die 'no Debian archive among the apt sources of this machine'
 	cat >"$work/fetch-kernel" <<-'HOOK'
@@ -25,10 +26,10 @@ build_root() {
 	chmod +x "$work/fetch-kernel"
 	TMPDIR=$work quiet "$VZ_CACHE/log/vm-$suite.log" mmdebstrap --mode=root --variant=essential --format=directory \
 		--include=systemd-sysv,udev,dbus,kmod,iproute2,nftables,procps,openssh-server,libseccomp2,mawk,e2fsprogs,lxcfs,dnsmasq-base \
-		--include=libnet1,libnl-3-200,libprotobuf-c1,libuuid1,apparmor \
+		--include=libnet1,libnl-3-200,libprotobuf-c1,libuuid1,apparmor ${packages:+"--include=$packages"} \
 		--aptopt='APT::Sandbox::User "root"' --dpkgopt=force-unsafe-io \
 		--dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
-		--customize-hook="$work/fetch-kernel" "$suite" "$work/root" "deb $mirror $suite main"
+		--customize-hook="$work/fetch-kernel" "$suite" "$work/root" "deb $mirror $suite main${packages:+ contrib}"
 	rm -f "$work"/fetch-kernel "$work"/root/etc/{hostname,resolv.conf,apt/sources.list}
 	touch "$work"/root/{etc,var}/.updated # or the first boot rebuilds caches that are up to date
 	quiet "$VZ_CACHE/log/vm-units.log" chroot "$work/root" systemctl enable systemd-networkd
@@ -76,7 +77,8 @@ mkdir -p "$VZ_CACHE"/{vm,log}
 exec 9>"$VZ_CACHE/vm/lock"
 flock 9
 
-declare -A suites=([debian-12]=bookworm [debian-13]=trixie)
+declare -A suites=([debian-12]=bookworm [debian-13]=trixie [debian-13-zfs]=trixie)
+declare -A extras=([debian-13-zfs]='zfsutils-linux,lxc,iptables,rsync,acl,attr')
 stamp=$(recipe_hash "${BASH_SOURCE[0]}")
 for release; do
 	[[ -v suites[$release] ]] || die "unknown release $release: choose from ${!suites[*]}"
@@ -88,7 +90,7 @@ for release; do
 	work=$out.new
 	rm -rf --one-file-system "$work"
 	mkdir "$work"
-	build_root "${suites[$release]}"
+	build_root "${suites[$release]}" "${extras[$release]-}"
 	build_kernel
 	echo "$stamp" >"$work/stamp"
 	rm -rf --one-file-system "$out"
