@@ -132,6 +132,9 @@ func (f File) Close() { unix.Close(f.FD) }
 
 // NextData returns where the first data at or after an offset is; size if there is none before that.
 func (f File) NextData(offset, size int64) int64 {
+	if f.plainlyData(offset) {
+		return min(offset, size)
+	}
 	at, err := unix.Seek(f.FD, offset, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):
