@@ -63,6 +63,9 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("tar", tar(ctx))
 	add("memory tracking", memoryTracking())
 	add("data directory", dataDir(cfg.DataDir))
+	for _, r := range datasets(ctx, cfg.DataDir) {
+		add("zfs", r)
+	}
 	add("disk limits", diskLimits(cfg.DataDir))
 	add("lxcfs", lxcfs(cfg))
 	add("run directory", runDir(cfg.RunDir))

@@ -12,12 +12,16 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/volume"
 )
 
-func dataDir(dir string) Result {
-	var st unix.Statfs_t
-	err := unix.Statfs(dir, &st)
-	for parent := dir; errors.Is(err, unix.ENOENT); err = unix.Statfs(parent, &st) { // the agent will create it
-		parent = filepath.Dir(parent)
+// nearest returns dir and its file system, or the parent in which the agent will create it.
+func nearest(dir string) (_ string, st unix.Statfs_t, err error) {
+	for err = unix.Statfs(dir, &st); errors.Is(err, unix.ENOENT); err = unix.Statfs(dir, &st) {
+		dir = filepath.Dir(dir)
 	}
+	return dir, st, err
+}
+
+func dataDir(dir string) Result {
+	_, st, err := nearest(dir)
 	if err != nil {
 		return fail(dir+": "+err.Error(), "choose another --data-dir")
 	}
