@@ -101,7 +101,7 @@ func (a *applier) share(fd int, e *vzpb.TreeEntry) error {
 		}
 	}
 	err := cloneFile(fd, from)
-	if err != unix.EINVAL && err != unix.EOPNOTSUPP && err != unix.ETXTBSY {
+	if err != unix.EINVAL && err != unix.EOPNOTSUPP && err != unix.ETXTBSY && err != unix.EAGAIN { // ZFS may not share what it has yet to commit
 		return err
 	}
 	return a.copyFile(fd, fstree.File{FD: from}, int64(e.Size))
