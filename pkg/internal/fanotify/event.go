@@ -74,7 +74,7 @@ func (h Handle) Inode() (ino uint64, ok bool) {
 	const ino32, ino64, btrfs = 0x1, 0x81, 0x4d // enum fid_type of linux/exportfs.h
 	b := []byte(h)
 	switch kind := binary.NativeEndian.Uint32(b); {
-	case kind == ino32 && len(b) >= 8:
+	case kind == ino32 && len(b) == 12: // ZFS gives this type to a longer one of its own
 		return uint64(binary.NativeEndian.Uint32(b[4:])), true
 	case (kind == ino64 || kind == btrfs) && len(b) >= 12:
 		return binary.NativeEndian.Uint64(b[4:]), true

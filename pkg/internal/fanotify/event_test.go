@@ -1,6 +1,7 @@
 package fanotify
 
 import (
+	"encoding/binary"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -19,4 +20,15 @@ func FuzzEvents(f *testing.F) {
 			}
 		})
 	})
+}
+
+// ZFS has the type of ext4's handles, but its own begin with their length.
+func TestInodeOfHandle(t *testing.T) {
+	kind := string(binary.NativeEndian.AppendUint32(nil, 1))
+	if ino, ok := Handle(kind + string(binary.NativeEndian.AppendUint32(nil, 7)) + "gene").Inode(); ino != 7 || !ok {
+		t.Errorf("ext4: %d, %v", ino, ok)
+	}
+	if ino, ok := Handle(kind + "\x0a\x00" + "\x07\x00\x00\x00\x00\x00" + "gene").Inode(); ok {
+		t.Errorf("the file 7 of ZFS is taken for %d", ino)
+	}
 }
