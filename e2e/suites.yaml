@@ -39,6 +39,7 @@ needs:
   tofu: {setup: [tofu], minutes: 0.5, guards: [scripts/tofu.sh]}
   vm-12: {setup: [vm-debian-12], minutes: 3, needs: [vm-13]}
   vm-13: {setup: [vm-debian-13], minutes: 3, needs: [failpoints, debian-redis], guards: [packaging, scripts/vm-images.sh, scripts/install.sh]}
+  vm-zfs: {setup: [vm-zfs], minutes: 12, needs: [failpoints], guards: [packaging, scripts/vm-images.sh, scripts/vm-zfs.sh]}
 
 suites:
   # make test: without a lab.
@@ -923,6 +924,15 @@ suites:
     args: [-vm]
     needs: [vm-13, debian-samba]
     guards: [pkg/node/internal/storage]
+  - name: vm-zfs
+    groups: [vm]
+    minutes: 15
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestZFS]
+    args: [-vm]
+    needs: [vm-zfs]
+    guards: [pkg/node/internal/storage, internal/durable, internal/fstree, pkg/migrate/rootsync, pkg/migrate/fswatch, cmd/vznode/internal/hostcheck]
   - name: vm-packages
     groups: [vm]
     minutes: 17

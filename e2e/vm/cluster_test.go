@@ -50,10 +50,15 @@ func (l *lab) addNode(release string) *host {
 	run(l.t, "chroot", h.root, "systemctl", "enable", "vznode")
 	h.install(l.path(h.name+".token"), "/root/token")
 	h.put("/etc/vzcluster/vznode.conf", "VZ_FAILPOINTS="+failpoints+"\nVZNODE_OPTS=--token-file /root/token --masters "+masters+"\n")
-	h.put("/etc/systemd/network/vzbr0.netdev", "[NetDev]\nName=vzbr0\nKind=bridge\nMACAddress="+h.mac()+"\n")
-	h.put("/etc/systemd/network/eth0.network", "[Match]\nName=eth0\n[Network]\nBridge=vzbr0\n")
-	h.put("/etc/systemd/network/vzbr0.network", "[Match]\nName=vzbr0\n[Network]\nLinkLocalAddressing=no\nAddress="+h.ip+"/24\n")
+	h.bridge("vzbr0")
 	return h
+}
+
+// bridge puts the host's link and address into a bridge, in place of any other, before the first boot.
+func (h *host) bridge(name string) {
+	h.put("/etc/systemd/network/bridge.netdev", "[NetDev]\nName="+name+"\nKind=bridge\nMACAddress="+h.mac()+"\n")
+	h.put("/etc/systemd/network/eth0.network", "[Match]\nName=eth0\n[Network]\nBridge="+name+"\n")
+	h.put("/etc/systemd/network/bridge.network", "[Match]\nName="+name+"\n[Network]\nLinkLocalAddressing=no\nAddress="+h.ip+"/24\n")
 }
 
 // addFlags restarts the agent with more flags.

@@ -12,6 +12,8 @@ import (
 const (
 	debian12 = "debian-12" // Linux 6.1
 	debian13 = "debian-13" // Linux 6.12
+
+	debian13ZFS = "debian-13-zfs" // with LXC and the tools of OpenZFS
 )
 
 // host is a virtual machine.
@@ -27,6 +29,7 @@ type host struct {
 	qemu   *process
 
 	cpuFeatures, bootOptions string // appended to those of all hosts
+	secondDisk               string // a file that becomes /dev/vdb
 }
 
 // addHost prepares the files of a host without the product. It has the modules of all kernels that were built.
@@ -37,6 +40,9 @@ func (l *lab) addHost(release string) *host {
 	l.hosts = append(l.hosts, h)
 	run(t, "cp", "-a", filepath.Join(cacheDir, "vm", release, "root"), h.root)
 	modules, _ := filepath.Glob(cacheDir + "/vm/debian-??/modules")
+	if release == debian13ZFS {
+		modules = []string{filepath.Join(cacheDir, "vm", release, "modules")}
+	}
 	for _, dir := range modules {
 		run(t, "cp", "-a", dir, h.root+"/usr/lib")
 	}
@@ -83,14 +89,18 @@ func (h *host) powerOn(t *testing.T, kernel string) {
 	// qemu64 lacks AES and AVX, which are slower to emulate than the code that replaces them.
 	// After CMPXCHG16B, QEMU 7.2 can have garbage in the flags register, and an interrupt at that moment panics the kernel: hence no cx16.
 	// With a thread for each CPU, one can hit a breakpoint that the kernel has already patched away, which is a panic too.
-	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg,thread=single", "-cpu", "qemu64,cx16=off"+h.cpuFeatures, "-m", h.memory, "-smp", h.cpus,
+	argv := []string{"qemu-system-x86_64", "-accel", "tcg,thread=single", "-cpu", "qemu64,cx16=off" + h.cpuFeatures, "-m", h.memory, "-smp", h.cpus,
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-device", "virtio-rng-pci",
-		"-kernel", image+"/vmlinux", "-initrd", image+"/initrd",
+		"-kernel", image + "/vmlinux", "-initrd", image + "/initrd",
 		// Without address space randomization QEMU can reuse its translations from one process to the next.
-		"-append", "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off norandmaps cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0"+h.bootOptions,
-		"-drive", "if=virtio,format=raw,cache=unsafe,file="+disk,
-		"-virtfs", "local,mount_tag=shared,security_model=passthrough,path="+h.lab.path("shared"),
-		"-netdev", "tap,id=n,script=no,downscript=no,ifname="+h.name, "-device", "virtio-net-pci,netdev=n,romfile=,mac="+h.mac())
+		"-append", "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off norandmaps cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0" + h.bootOptions,
+		"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk,
+		"-virtfs", "local,mount_tag=shared,security_model=passthrough,path=" + h.lab.path("shared"),
+		"-netdev", "tap,id=n,script=no,downscript=no,ifname=" + h.name, "-device", "virtio-net-pci,netdev=n,romfile=,mac=" + h.mac()}
+	if h.secondDisk != "" {
+		argv = append(argv, "-drive", "if=virtio,format=raw,cache=unsafe,file="+h.secondDisk)
+	}
+	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), argv...)
 }
 
 func (h *host) mac() string { return fmt.Sprintf("52:54:00:00:00:%02d", h.number) }
