@@ -181,7 +181,7 @@ func (z *zfsLab) journey(t *testing.T, ctid, layout string) {
 
 	file, restored := z.path("disks", "backup"+ctid), z.temporary(t, "120")
 	g.do(t, "backup", "--output", file)
-	run(t, z.ctl, "restore-backup", file, "--as", restored.ctid, "--on", z.zfs.name, "--ipadd", restored.ip+"/24", "--new-mac")
+	run(t, z.ctl, "restore-backup", file, "--as", restored.ctid, "--on", z.zfs.name, "--ipadd", restored.ip+"/24")
 	z.whole(t, restored, "a backup")
 	restored.do(t, "set", "--layout", map[string]string{"dir": "image", "image": "dir"}[layout])
 	z.whole(t, restored, "a conversion")
