@@ -24,7 +24,7 @@ compiler                   | $compiler |
 page                       | |
 protoc                     | $protoc |
 checks                     | $compiler $protoc shellcheck jq=jq | promtool.sh
-runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs dnsmasq-base |
+runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs dnsmasq-base catatonit |
 criu                       | $criu | criu.sh
 criu-stock                 | $criu | criu.sh stock
 test-tools                 | $bootstrap $archives iptables ipset ethtool btrfs-progs xfsprogs busybox-static redis-tools openssh-client dropbear-bin runc libsqlite3-dev kmod curl=curl jq=jq | bridge-filter.sh

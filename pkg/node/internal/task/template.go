@@ -32,7 +32,7 @@ func (r *Runner) FillRoot(ctx context.Context, c cluster.Container, templateTar,
 	if err := guestid.Renew(root, guestnames.Hostname(c)); err != nil {
 		return fmt.Errorf("give it its own identity: %w", err)
 	}
-	names := guestnames.Writer{Nameservers: r.cfg.Nameservers}
+	names := r.boxes.Names()
 	err := errors.Join(guestnet.Adopt(root, c.IDBase, guestnames.Hostname(c)), names.Write(root, c), r.boxes.Check(ctx, c, root))
 	if err != nil || !c.Spec.Application {
 		return err
