@@ -61,6 +61,7 @@ func TestInbound(t *testing.T) {
 	refused(t, "network forward add vault 8009-8020 hidden", 4, "8000-8009/tcp is forwarded")
 	refused(t, "network forward add vault 100-109 hidden:200-201", 2, "not as many")
 	refused(t, "network forward remove vault 8005", 4, "whole")
+	refused(t, "network forward remove vault 8000", 4, "whole")
 
 	var kept []pipe
 	for _, nat := range []netip.Addr{nat4, nat6} {

@@ -190,9 +190,14 @@ func TestNames(t *testing.T) {
 			return len(dnsmasqs(t, "n1", "shop")) == 1 && leadsTo(harness.Context(t, silence), shop, "db", db.Addresses...) == nil
 		})
 	})
+	t.Run("one that hangs is replaced", func(t *testing.T) {
+		sh(t, "n1", "kill -STOP "+dnsmasqs(t, "n1", "shop")[0])
+		eventually(t, "another answers", func() bool { return leadsTo(harness.Context(t, silence), shop, "db", db.Addresses...) == nil })
+		eventually(t, "the problem is gone", func() bool { return !strings.Contains(ctl(t, "network show shop"), "dns problem") })
+	})
 	t.Run("a host whose port is taken says so", func(t *testing.T) {
-		var other net.Listener
-		harness.Check(t, l.HostNet("n2").Do(func() (err error) { other, err = net.Listen("tcp", ":53"); return err }))
+		var other net.PacketConn
+		harness.Check(t, l.HostNet("n2").Do(func() (err error) { other, err = net.ListenPacket("udp", ":53"); return err }))
 		defer other.Close()
 		ctl(t, "network set office --nodes n1,n2") // the agents look at their networks
 		eventually(t, "n2 has reported it", func() bool { return strings.Contains(findings(t), "node n2 would not answer for names") })

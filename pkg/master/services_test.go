@@ -81,3 +81,28 @@ func TestGatewayServicesNeedCurrentAgents(t *testing.T) {
 		w.wantFinding(c, "its gateway node n3 does not answer for names: dnsmasq is missing")
 	})
 }
+
+func TestGatewayWithoutNames(t *testing.T) {
+	withClient(t, 1, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {
+		w.template("t")
+		for _, a := range w.agents {
+			a.do(func() {
+				if a.info.Features.Format = cluster.Format6; a.name == "n2" {
+					a.info.Net.Host.NoDNS = map[string]string{cluster.AnyNetwork: "dnsmasq is missing"}
+				}
+			})
+		}
+		w.overlay(c)
+		w.succeeds(c.CreateContainer(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: "web", Start: true,
+			SpecJson: spec(func(s *cluster.Spec) { s.Net = cluster.Network{Name: "back", Addresses: []string{"auto"}} })}))
+		w.settle(2 * time.Second)
+		set := func(r *vzpb.SetNetworkRequest) error {
+			r.OpKey, r.Name = w.opKey(), "back"
+			return errOf(c.SetNetwork(w.ctx, r))
+		}
+		wantCode(w.t, "taking away a name server that works", set(&vzpb.SetNetworkRequest{Dns: new(false)}), codes.FailedPrecondition)
+		wantCode(w.t, "a handover", set(&vzpb.SetNetworkRequest{GatewayNode: "n2"}), codes.FailedPrecondition)
+		wantCode(w.t, "a forced one", set(&vzpb.SetNetworkRequest{GatewayNode: "n2", Force: true}), codes.OK)
+		wantCode(w.t, "taking away one that does not", set(&vzpb.SetNetworkRequest{Dns: new(false)}), codes.OK)
+	})
+}

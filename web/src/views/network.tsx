@@ -121,7 +121,7 @@ function Forwards({ n }: { n: Network }) {
       run={() =>
         ok(
           api.DELETE("/v1/networks/{network}/forwards/{port}", {
-            params: { path: { network: n.name, port: String(f.port) }, query: { protocol: f.protocol } },
+            params: { path: { network: n.name, port: String(f.port) }, query: { protocol: f.protocol, last_port: f.last_port } },
           }),
         ).then(warn)
       }

@@ -63,7 +63,10 @@ func dnsName(st *store.State, c *cluster.Container) string {
 
 // renamed adds the gateways that may have other names in st than in old.
 func renamed(old, st *store.State, nodes map[string]bool) map[string]bool {
-	changed, _ := st.Containers().Since(old.Containers())
+	changed, gone := st.Containers().Since(old.Containers())
+	for _, ctid := range gone {
+		changed = append(changed, cluster.Container{CTID: ctid})
+	}
 	var networks []string
 	for _, c := range changed {
 		was, _ := old.Containers().Get(c.CTID)

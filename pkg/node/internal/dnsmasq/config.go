@@ -15,8 +15,9 @@ import (
 
 // config is what one dnsmasq is told. A change of args needs a new process; the files are read again on SIGHUP.
 type config struct {
-	args  []string
-	files map[string]string // by path
+	args    []string
+	files   map[string]string // by path
+	address netip.Addr        // one that it listens on
 }
 
 // nowhere is a server to which dnsmasq cannot send, since its sockets may not broadcast. It then refuses the query at once, and only
@@ -28,7 +29,9 @@ func configOf(dir string, n cluster.NodeNetwork, upstream []string) config {
 	hostsFile, serversFile := filepath.Join(dir, "hosts"), filepath.Join(dir, "servers")
 	args := []string{pidFlag(dir), "--conf-file=" + os.DevNull, "--bind-interfaces", "--no-hosts", "--addn-hosts=" + hostsFile,
 		"--servers-file=" + serversFile, "--domain-needed", "--cache-size=1000", "--local=/" + n.Domain() + "/"}
+	var address netip.Addr
 	for _, s := range n.Subnets {
+		address = cmp.Or(address, s.Gateway)
 		args = append(args, "--listen-address="+s.Gateway.String(), "--rev-server="+s.Prefix.String())
 	}
 	own := len(args)
@@ -53,7 +56,7 @@ func configOf(dir string, n cluster.NodeNetwork, upstream []string) config {
 			fmt.Fprintf(&servers, "rev-server=%s,%s\n", subnet, nowhere)
 		}
 	}
-	return config{args, map[string]string{hostsFile: hosts.String(), serversFile: servers.String()}}
+	return config{args, map[string]string{hostsFile: hosts.String(), serversFile: servers.String()}, address}
 }
 
 // write replaces the files. dnsmasq reads them after it has given up root.

@@ -40,6 +40,7 @@ type server struct {
 	loaded  map[string]string // the files that the process has read; nil: not known
 	problem string
 	failed  time.Time
+	misses  int // probes in a row
 }
 
 // retryAfter is how long [Servers.Keep] leaves a server alone that has failed to start.
@@ -156,7 +157,7 @@ func (s *Servers) Problems() map[string]string {
 	return all
 }
 
-// Keep starts servers again that have died, and calls changed after a change of the Problems, until ctx ends.
+// Keep starts servers again that have died or hang, and calls changed after a change of the Problems, until ctx ends.
 func (s *Servers) Keep(ctx context.Context, changed func()) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -167,13 +168,11 @@ func (s *Servers) Keep(ctx context.Context, changed func()) {
 		case <-s.news:
 			changed()
 		case <-tick.C:
+			var wg sync.WaitGroup
 			for _, one := range s.all() {
-				one.mu.Lock()
-				if one.want != nil && time.Since(one.failed) > retryAfter {
-					s.note(one, one.run())
-				}
-				one.mu.Unlock()
+				wg.Go(func() { s.keep(one) })
 			}
+			wg.Wait()
 		}
 	}
 }

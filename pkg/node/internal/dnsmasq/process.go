@@ -116,15 +116,19 @@ func Check() error {
 	if _, err := exec.LookPath("nft"); err != nil { // its rules keep other networks away
 		return errors.New("nft is missing; install nftables")
 	}
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if portTaken(unix.SOCK_STREAM) || portTaken(unix.SOCK_DGRAM) {
+		return errors.New("another server listens on port 53 of all addresses; restrict it to those that it needs")
+	}
+	return nil
+}
+
+func portTaken(kind int) bool {
+	fd, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil // a start would tell
+		return false // a start would tell
 	}
 	defer unix.Close(fd)
 	// Only a server that listens on all addresses has this one. The socket does not listen, so it is in nobody's way.
 	unused := &unix.SockaddrInet4{Addr: [4]byte{127, 118, 122, 53}, Port: 53}
-	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) == nil && unix.Bind(fd, unused) == unix.EADDRINUSE {
-		return errors.New("another server listens on port 53 of all addresses; restrict it to those that it needs")
-	}
-	return nil
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) == nil && unix.Bind(fd, unused) == unix.EADDRINUSE
 }

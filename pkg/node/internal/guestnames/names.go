@@ -43,6 +43,7 @@ func (w Writer) FromNetworks(n cluster.Network) (servers, search []string) {
 func (w Writer) namesOf(c cluster.Container) names {
 	n := namesOf(c)
 	servers, search := w.FromNetworks(c.Spec.Net)
+	n.OfNetworks, n.SearchOfNetworks = servers != nil, search != nil
 	n.Nameserver, n.Search = slices.Concat(n.Nameserver, servers), slices.Concat(n.Search, search)
 	return n
 }
@@ -60,6 +61,9 @@ type names struct {
 	Addresses  []string `json:"addresses,omitempty"`
 	Nameserver []string `json:"nameserver,omitempty"`
 	Search     []string `json:"search,omitempty"`
+	// OfNetworks and SearchOfNetworks: those are no parameters, so they leave the guest's own lines alone.
+	OfNetworks       bool `json:"of_networks,omitempty"`
+	SearchOfNetworks bool `json:"search_of_networks,omitempty"`
 }
 
 func namesOf(c cluster.Container) names {
@@ -173,21 +177,42 @@ func editHosts(text string, old, n names) string {
 }
 
 // editResolver replaces the name servers and the search domains of resolv.conf, each only if it differs from old.
+// Where no parameter names them, before or after, those that the guest has added stay, and come first.
 func (w Writer) editResolver(text string, old *names, n names) string {
-	if old == nil || !slices.Equal(old.Nameserver, n.Nameserver) {
-		text = keepLines(text, func(f []string) bool { return len(f) == 0 || f[0] != "nameserver" })
-		servers := n.Nameserver
-		if len(servers) == 0 {
-			servers = w.Nameservers
+	serversOf := func(n names) []string {
+		if len(n.Nameserver) == 0 {
+			return w.Nameservers
 		}
-		for _, s := range servers {
+		return n.Nameserver
+	}
+	// replace takes out the lines with some keys, and returns the values that they are to have.
+	replace := func(keys, was, now []string, keepOwn bool) (values []string) {
+		text = keepLines(text, func(f []string) bool {
+			if len(f) == 0 || !slices.Contains(keys, f[0]) {
+				return true
+			}
+			for _, v := range f[1:] {
+				if v[0] == '#' || v[0] == ';' {
+					break
+				} else if keepOwn && !slices.Contains(was, v) && !slices.Contains(now, v) {
+					values = append(values, v)
+				}
+			}
+			return false
+		})
+		return append(values, now...)
+	}
+	was := *cmp.Or(old, &names{})
+	if old == nil || !slices.Equal(old.Nameserver, n.Nameserver) {
+		given := len(was.Nameserver) > 0 && !was.OfNetworks || len(n.Nameserver) > 0 && !n.OfNetworks
+		for _, s := range replace([]string{"nameserver"}, serversOf(was), serversOf(n), !given) {
 			text += "nameserver " + s + "\n"
 		}
 	}
 	if old == nil || !slices.Equal(old.Search, n.Search) {
-		text = keepLines(text, func(f []string) bool { return len(f) == 0 || f[0] != "search" && f[0] != "domain" })
-		if len(n.Search) > 0 {
-			text += "search " + strings.Join(n.Search, " ") + "\n"
+		given := len(was.Search) > 0 && !was.SearchOfNetworks || len(n.Search) > 0 && !n.SearchOfNetworks
+		if all := replace([]string{"search", "domain"}, was.Search, n.Search, !given); len(all) > 0 {
+			text += "search " + strings.Join(all, " ") + "\n"
 		}
 	}
 	return text

@@ -62,3 +62,16 @@ func TestUpdateNames(t *testing.T) {
 		})
 	}
 }
+
+func TestNetworksLeaveTheGuestsOwnServers(t *testing.T) {
+	w := Writer{Nameservers: []string{"10.0.0.1"}}
+	plain, joined := names{}, names{Nameserver: []string{"10.50.0.1"}, Search: []string{"back.internal"}, OfNetworks: true, SearchOfNetworks: true}
+	const own = "nameserver 10.0.0.99\nsearch corp.example\n"
+	with := w.editResolver("nameserver 10.0.0.1\n"+own, &plain, joined)
+	if want := "nameserver 10.0.0.99\nnameserver 10.50.0.1\nsearch corp.example back.internal\n"; with != want {
+		t.Errorf("in the network: %q, want %q", with, want)
+	}
+	if got, want := w.editResolver(with, &joined, plain), "nameserver 10.0.0.99\nnameserver 10.0.0.1\nsearch corp.example\n"; got != want {
+		t.Errorf("after it: %q, want %q", got, want)
+	}
+}

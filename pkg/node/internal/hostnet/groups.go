@@ -27,10 +27,10 @@ func (h *Links) Filter(ctx context.Context, c cluster.Container) (context.Contex
 	}
 	for _, name := range c.Spec.Net.Needs() {
 		n := h.Network(name)
-		if n.GatewayNode == "" {
+		if !n.ServesDNS() {
 			continue
 		}
-		for _, s := range n.Subnets { // also without names, which can be turned on at any time
+		for _, s := range n.Subnets {
 			want.Always = append(want.Always, "out udp 53 to "+s.Gateway.String(), "out tcp 53 to "+s.Gateway.String())
 		}
 	}

@@ -120,7 +120,7 @@ func RemoveForward(tx *store.Tx, network string, f cluster.Forward) error {
 		return rpcerr.NotFound("network %s does not forward port %s; see %s", network, cluster.Ref{Kind: "forward", Name: f.Label()},
 			cluster.NetworkRef(network).Do("network forward list"))
 	}
-	if has := def.Forwards[i]; has.Port != f.Port || f.LastPort != 0 && has.LastPort != f.LastPort {
+	if has := def.Forwards[i]; has.Port != f.Port || has.LastPort != f.LastPort {
 		return rpcerr.Refuse("network %s: port %s overlaps the forward of %s, which can only be removed whole; name that", network, f.Label(), has.Label())
 	}
 	def.Forwards = slices.Delete(def.Forwards, i, i+1)

@@ -56,7 +56,11 @@ func moveGateway(tx *store.Tx, def *cluster.NetworkDef, to string, force bool) e
 		return rpcerr.UnknownNode(to)
 	}
 	if to != def.GatewayNode {
-		if why := Unfit(*def, n); why != "" {
+		needs := *def
+		if force {
+			needs = withoutDNS(needs)
+		}
+		if why := Unfit(needs, n); why != "" {
 			return rpcerr.Refuse("network %s: node %s cannot be its gateway: %s", def.Name, to, why)
 		}
 		newEpoch(st, def, to)

@@ -64,7 +64,7 @@ func checkServices(st *store.State, was, def cluster.NetworkDef) error {
 	if problem := dnsProblem(st, def); problem != "" && !was.ServesDNS() {
 		return rpcerr.Refuse("network %s cannot have --dns: %s", def.Name, problem)
 	}
-	if !was.ServesDNS() || def.ServesDNS() {
+	if !was.ServesDNS() || def.ServesDNS() || dnsProblem(st, was) != "" { // a server that is silent is no loss
 		return nil
 	}
 	find := func(name string) cluster.NetworkDef {
@@ -80,7 +80,7 @@ func checkServices(st *store.State, was, def cluster.NetworkDef) error {
 		}
 	}
 	if users != nil {
-		return rpcerr.Refuse("network %s: its gateway is the name server of running or suspended containers: %s; stop them, or give them a --nameserver first", def.Name, record.Some(users, ", "))
+		return rpcerr.Refuse("network %s: its gateway may be the name server of running or suspended containers: %s; stop them, or give them a --nameserver first", def.Name, record.Some(users, ", "))
 	}
 	return nil
 }
