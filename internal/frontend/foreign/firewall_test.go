@@ -59,7 +59,7 @@ func TestFirewall(t *testing.T) {
 		{guest: enabled + "[RULES]\nIN ACCEPT -source ,", note: "no subnet"},
 		{guest: enabled + "[RULES]\nIN ACCEPT -p udp -sport 53", note: "-sport"},
 		{guest: enabled + "[RULES]\nIN Amanda(ACCEPT)", note: "macro"},
-		{guest: enabled + "[RULES]\nIN SSH(ACCEPT) -i net1", conf: filteredConf + "net1: name=eth1,firewall=1", note: "all interfaces"},
+		{guest: enabled + "[RULES]\nIN SSH(ACCEPT) -i net1", conf: filteredConf + "net1: name=eth1,firewall=1,ip=dhcp", note: "all interfaces"},
 		{guest: enabled + "[RULES]\nOUT SMTP(DROP)", rules: "out tcp 1-24; out tcp 26-65535; out udp; out icmp", note: "only TCP, UDP and ICMP"},
 		{guest: enabled + "[RULES]\nIN DROP -source 10.64.0.0/10\nIN SSH(ACCEPT) -source 10.0.0.0/8", rules: "in tcp 22 from 10.128.0.0/9; in tcp 22 from 10.0.0.0/10"},
 		{guest: enabled + "[RULES]\nIN SSH(ACCEPT) -source 10.0.0.0/30", cluster: enabled + "[IPSET blacklist]\n10.0.0.2", rules: "in tcp 22 from 10.0.0.0/31; in tcp 22 from 10.0.0.3"},
