@@ -40,9 +40,8 @@ func testCrashes(p publisher) {
 		if got := p.killedAt(point, append([]string{"rebuild", "app"}, args...)...); got != code || p.record("app").Spec.Template != "crash-"+release {
 			p.Fatalf("%v at %v: exit %d, and %+v", args, point, got, p.record("app"))
 		}
-		if code == 0 {
-			restarts++
-		}
+		restarts++
+		p.await("its start", func() error { return p.command("exec", "app", "true").Run() })
 		p.run(0, fmt.Sprintf("^%s %d %d\n$", release, restarts+1, restarts), "exec", "app", "echo $(cat /release) $(wc -l <starts) $(cat stops 2>/dev/null | wc -l)")
 	}
 	after(failpoint.HostCapture.Before(), 4, "old", "--image", "crash-new")

@@ -71,11 +71,15 @@ func (r *reader) flatten(kind string) (string, error) {
 	c := config.Config
 	r.Image = &cluster.Image{ID: id.String(), Entrypoint: c.Entrypoint, Command: c.Cmd, Env: c.Env, User: c.User, WorkDir: c.WorkingDir,
 		StopSignal: c.StopSignal, Volumes: slices.Sorted(maps.Keys(c.Volumes))}
+	ids := config.RootFS.DiffIDs
+	if len(ids) != len(layers) {
+		ids, r.Image.ID = nil, ""
+	}
 	if r.Image.Validate() != nil {
 		r.Image = nil
 		r.warn("the image's entrypoint and variables are left out: they have more than %d KiB", cluster.MaxImageConfig>>10)
 	}
-	return r.spoolTar(false, merge(layers))
+	return r.spoolTar(false, merge(layers, ids))
 }
 
 func runnable(p *v1.Platform) bool {

@@ -1,8 +1,11 @@
 package rootfs
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -35,8 +38,8 @@ type layerNode struct {
 }
 
 // merge applies layers in order, as a container runtime does. A first pass finds the names that each entry ends up with, and a second one yields
-// the entries under those.
-func merge(layers []v1.Layer) walker {
+// the entries under those. ids are the layers' digests in the image's configuration, by which its ID stands for its files; nil: it lists none.
+func merge(layers []v1.Layer, ids []v1.Hash) walker {
 	names := newNames()
 	each := func(visit func(layer int, e *fstree.Entry) error) error {
 		for i, l := range layers {
@@ -44,9 +47,13 @@ func merge(layers []v1.Layer) walker {
 			if err != nil {
 				return damaged(err)
 			}
-			err = names.walkTar(in, func(e *fstree.Entry) error { return visit(i, e) })
+			sum := sha256.New()
+			err = names.walkTar(io.TeeReader(in, sum), func(e *fstree.Entry) error { return visit(i, e) })
 			if in.Close(); err != nil && !errors.Is(err, errNoEnd) { // some builders write none; the digest tells that it is whole
 				return err
+			}
+			if ids != nil && ids[i].Hex != hex.EncodeToString(sum.Sum(nil)) {
+				return damaged(fmt.Errorf("layer %d is not the one that its configuration lists", i+1))
 			}
 		}
 		return nil

@@ -242,7 +242,11 @@ func TestRefusals(t *testing.T) {
 	for range maxNesting + 2 {
 		nested = compressed(archives.Gz{}, nested)
 	}
+	var h handmade
+	config := h.blob("config.v1+json", string(must(image("amd64").RawConfigFile())))
+	manifest := h.blob("manifest.v1+json", `{"schemaVersion": 2, "config": `+config+`, "layers": [`+repeated(h.blob("layer.v1.tar", string(root)), 2)+`]}`)
 	for what, c := range map[string]struct{ source, want string }{
+		"other layers":    {file(t, archive(0, append(h.entries, "oci-layout={}", `index.json={"schemaVersion": 2, "manifests": [`+manifest+`]}`)...)), "layer 1 is not the one"},
 		"empty":           {file(t, nil), "not a tar"},
 		"web page":        {file(t, []byte("<html>404</html>")), "not a tar"},
 		"sources":         {file(t, archive(0, "configure=#!/bin/sh", "main.c=x")), "no root file system"},

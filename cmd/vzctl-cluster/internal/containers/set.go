@@ -131,6 +131,13 @@ func Set(a *app.Invocation, cmd *cobra.Command, o *app.Order, s *specflags.Flags
 	}
 	if d.State == cluster.ContainerRunning {
 		if later := slices.Concat(deferredByAgent(ctx, a, d.Node, fields), atNextStart(fields), dhcpChange(before, d.Spec.Net)); len(later) > 0 {
+			if mode == "restart" && d.Spec.Application {
+				trial := &vzpb.ContainerOpRequest{OpKey: o.Key() + ".check", Name: d.CTID, DryRun: true}
+				if _, err := follow.Submit(ctx, a, vzpb.ClusterClient.RestartContainer, trial); client.Is(err, cli.Conflict) {
+					a.Note("container %s was changed, and runs on with its former parameters", cli.Title(&d.Container))
+					return err
+				}
+			}
 			if mode == "restart" {
 				return restarting.single(ctx, a, &app.Order{Op: o.Key() + ".restart", Wait: app.OrderWait}, &vzpb.ContainerOpRequest{}, d.CTID)
 			}

@@ -54,6 +54,7 @@ func (i *ImageFlag) Template(ctx context.Context, a *app.Invocation, o *app.Orde
 		return t, interruption(ctx, err)
 	}
 	if n := slices.IndexFunc(have, func(t cluster.Template) bool { return t.Image != nil && t.Image.ID == image.ID.String() }); n >= 0 {
+		tell(a, "template %s has this image", have[n].Name)
 		return have[n], nil
 	}
 	if t.Name = image.Name; t.Name == "" || named(t.Name) >= 0 { // as when its tag has moved

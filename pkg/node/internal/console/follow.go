@@ -68,6 +68,8 @@ func (k *Client) Read(ctid, after string, limit int64) (*vzpb.ConsoleLogResponse
 		var c cursor
 		_, _ = fmt.Sscanf(after, "%d.%x", &c.offset, &c.head) // any other text names no place
 		switch {
+		case c.offset > now.size && c.offset <= old.size && old.cursorAt(c.offset) == c: // both files may begin alike
+			from = c.offset
 		case total == 0, c.offset > now.size && now.cursorAt(c.offset) == c: // it has not arrived with its container yet
 			return &vzpb.ConsoleLogResponse{Cursor: after}, nil
 		case c.offset > 0 && now.cursorAt(c.offset) == c:

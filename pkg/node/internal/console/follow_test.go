@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -77,4 +78,17 @@ func FuzzCursor(f *testing.F) {
 			t.Errorf("%v, %v", part, err)
 		}
 	})
+}
+
+func TestFollowingEqualLines(t *testing.T) {
+	k := NewClient(hostconfig.Config{DataDir: t.TempDir()})
+	file, lines := k.LogFile("101"), bytes.Repeat([]byte("y\n"), headSize)
+	err := appendLog(file, bytes.Repeat(lines, 2))
+	first, errRead := k.Read("101", "", LogLimit)
+	if err := errors.Join(err, errRead, appendLog(file, lines), os.Rename(file, file+rotated), appendLog(file, lines)); err != nil {
+		t.Fatal(err)
+	}
+	if rest, err := k.Read("101", first.Cursor, LogLimit); err != nil || len(rest.Data) != 2*len(lines) {
+		t.Errorf("%d bytes after the rotation: %v", len(rest.GetData()), err)
+	}
 }

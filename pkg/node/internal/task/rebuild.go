@@ -18,7 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 )
 
-// rebuild is a rollback to a new root. The container runs on until that is complete, and the old one is in a snapshot.
+// rebuild is a rollback to a new root. The container runs on until that is complete. The old one is saved with what the shutdown has written.
 func (t *taskRun) rebuild(ctx context.Context) error {
 	to, next := t.c.Task.Rebuild, t.c
 	next.Spec.Template, next.Digest, next.Image = to.Template, to.Digest, to.Image
@@ -40,14 +40,29 @@ func (t *taskRun) rebuild(ctx context.Context) error {
 		t.warn(omitted.String())
 		return sandbox.CheckInit(next, root)
 	}
-	t.Unlock = func() {} // the task stays exclusive after its snapshot
 	return t.replaceFiles(ctx, func(read func(capture.Source) error) error {
 		t.Progress("unpacking the template", 0, 0)
 		if err := read(capture.Source{Manifest: backup.ManifestOf(t.c), Fill: fill}); err != nil {
 			return err
 		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		t.Progress("shutting it down", 0, 0)
+		t.warn(t.shutDown(ctx, t.c, shutdownPatience))
+		if err := t.endProcesses(); err != nil {
+			return err
+		}
+		if err := t.refuseDataLoss(ctx); err != nil { // a program may save only as it ends
+			return err
+		}
 		return t.snapshot(ctx)
 	})
+}
+
+func (t *taskRun) endProcesses() error {
+	defer t.copies.Lock(t.c.CTID)()
+	return t.clean(t.c.CTID)
 }
 
 // refuseDataLoss finds data that the new root would lack.
@@ -61,7 +76,7 @@ func (t *taskRun) refuseDataLoss(ctx context.Context) error {
 	}
 	dir, err := application.DataInRoot(t.c.Spec, root)
 	if dir != "" {
-		return fmt.Errorf("its image keeps data in %.200q, which has files and is on no volume; move them to one, or give --force to go on without them", dir)
+		return fmt.Errorf("its image keeps data in %.200q, which has files and is on no volume; copy them to a volume and mount that there, or give --force to go on without them", dir)
 	}
 	return err
 }
@@ -70,7 +85,7 @@ func (t *taskRun) refuseDataLoss(ctx context.Context) error {
 const shutdownPatience, recoveryPatience = 90 * time.Second, 5 * time.Second
 
 // shutDown asks the processes to end if the task replaces only the root: what they have not written to their volumes yet would be lost.
-// The swap kills whatever is left.
+// The caller kills whatever is left.
 func (r *Runner) shutDown(ctx context.Context, c cluster.Container, patience time.Duration) (warning string) {
 	if snap, _ := c.FindSnapshot(c.Task.Snapshot); c.Task.Rebuild == nil && !snap.RootOnly {
 		return ""

@@ -190,6 +190,11 @@ func (t *taskRun) stageFiles(ctx context.Context, open opener) (swap.Set, error)
 	return set, err
 }
 
+// clean ends a container's processes, so that this does not count as an exit.
+func (r *Runner) clean(ctid string) error {
+	return errors.Join(r.boxes.Clean(ctid), sys.RemoveIfThere(r.boxes.StatusFile(ctid)))
+}
+
 // swapVolumes ends the container and puts the staged volumes in the place of its own. It may be repeated after a crash at any point.
 func (r *Runner) swapVolumes(ctx context.Context, c cluster.Container, result cluster.TaskResult) error {
 	defer r.copies.Lock(c.CTID)()
@@ -198,7 +203,7 @@ func (r *Runner) swapVolumes(ctx context.Context, c cluster.Container, result cl
 		return err
 	}
 	if !set.Done() {
-		if err := errors.Join(r.boxes.Clean(c.CTID), sys.RemoveIfThere(r.boxes.StatusFile(c.CTID))); err != nil {
+		if err := r.clean(c.CTID); err != nil {
 			return err
 		}
 		if err := r.copies.Claim(ctx, c); errors.As(err, new(*volume.OwnedError)) { // the task was cancelled while this host was away

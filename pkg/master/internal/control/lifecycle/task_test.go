@@ -28,6 +28,7 @@ func TestObserveTask(t *testing.T) {
 		"a backup does not":                {task: cluster.Task{Kind: cluster.TaskBackup}, offline: true, want: "running/running gen 1"},
 		"an end during a backup is seen":   {task: cluster.Task{Kind: cluster.TaskBackup}, want: "open stopped/stopped gen 1"},
 		"a restore starts it again":        {task: restore, result: ok, want: "stopped/running gen 2"},
+		"a failed rebuild starts it again": {task: cluster.Task{Kind: cluster.TaskRestoreSnapshot, Rebuild: &cluster.Rebuild{}}, result: failed, want: "stopped/running gen 2"},
 		"a failed restore changes nothing": {task: restore, result: failed, want: "running/running gen 1"},
 	} {
 		now := time.Unix(1e9, 0)
@@ -53,5 +54,26 @@ func TestObserveTask(t *testing.T) {
 		if got != tc.want {
 			t.Errorf("%s: %s, want %s", name, got, tc.want)
 		}
+	}
+}
+
+func TestRebuildThatWasCancelledTooLate(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, RunGen: 1, State: cluster.ContainerRunning, Want: cluster.WantRunning, BootID: "a", Spec: cluster.Spec{Template: "old"}}
+	c.OpenTask(cluster.Task{Kind: cluster.TaskRestoreSnapshot, Rebuild: &cluster.Rebuild{Template: "new"}, Cancel: true}, now)
+	n := cluster.Node{Name: "n1", State: cluster.NodeOffline, BootID: "a"}
+	for range 2 {
+		if c = observe(c, n, nil, nil, now).c; c.Task.Open || c.Unlisted.After >= c.Task.ID || c.Unlisted.Before <= c.Task.ID {
+			t.Fatalf("the container is locked, or the former root may be pruned: %+v", c)
+		}
+	}
+	n.State = cluster.NodeOnline
+	r := &session.Report{BootID: n.BootID, Tasks: map[string]session.TaskReport{"101": {ID: c.Task.ID, Result: &cluster.TaskResult{}}}}
+	r.Copies = []session.CopyReport{{CTID: "101", Epoch: 1, State: cluster.CopyStopped, RunGen: 1}}
+	for range 2 {
+		c = observe(c, n, nil, r.Index(), now).c
+	}
+	if _, ok := c.FindSnapshot(cluster.UndoSnapshot); !ok || c.Task.Open || c.Spec.Template != "new" || c.Unlisted != (cluster.TaskRange{}) || c.RunGen != 2 {
+		t.Errorf("its node has exchanged the roots, and the record is %+v", c)
 	}
 }
