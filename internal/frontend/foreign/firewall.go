@@ -262,6 +262,9 @@ func (f *firewall) reaching(near string, peers []netip.Prefix) ([]netip.Prefix, 
 	subnets, err := f.names.subnets(near)
 	inside, outside := map[int]bool{}, map[int]bool{}
 	for _, n := range f.c.NICs {
+		if len(n.Addresses) == 0 { // the guest gives it any
+			outside[32], outside[128] = true, true
+		}
 		for _, a := range n.Addresses {
 			ip := cluster.AddrOf(a)
 			if slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(ip) }) {
@@ -271,7 +274,8 @@ func (f *firewall) reaching(near string, peers []netip.Prefix) ([]netip.Prefix, 
 			}
 		}
 	}
-	if err == nil && (len(inside) == 0 || inside[32] && outside[32] || inside[128] && outside[128]) {
+	unknown := slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return !inside[p.Addr().BitLen()] }) // the guest may get an address there
+	if err == nil && (unknown || len(inside) == 0 || inside[32] && outside[32] || inside[128] && outside[128]) {
 		err = errors.New("a rule is for all of the container's addresses")
 	}
 	return slices.DeleteFunc(peers, func(p netip.Prefix) bool { return !inside[p.Addr().BitLen()] }), err

@@ -67,6 +67,8 @@ func TestFirewall(t *testing.T) {
 		{guest: enabled, conf: "rootfs: x\nnet0: name=eth0,firewall=1,ip=manual", rules: "in udp 68 from 0.0.0.0/0"},
 		{guest: enabled + "policy_in: ACCEPT\n[RULES]\nIN DROP -source 10.0.0.1-10.0.0.9", rules: "in any", note: "MORE OPEN"},
 		{guest: enabled + "[RULES]\nIN DROP -source 1::1,2000::1,4000::1\nIN Web(ACCEPT)", note: "error: its firewall rules are too many"},
+		{guest: enabled + "policy_in: ACCEPT\n[RULES]\nIN DROP -dest 192.0.2.10,fd00::/64", conf: "rootfs: x\nnet0: name=eth0,firewall=1,ip=192.0.2.10/24,ip6=auto", rules: "in any", note: "MORE OPEN"},
+		{guest: enabled + "dhcp: 0\n[RULES]\nIN SSH(ACCEPT) -dest 192.0.2.10", conf: filteredConf + "net1: name=eth1,firewall=1,ip=manual", note: "all of the container's addresses"},
 		{guest: "rootfs: x", note: "error: its firewall rules: line 1"},
 	} {
 		files := FirewallFiles{Guest: []byte(c.guest)}

@@ -131,11 +131,24 @@ func firewallProblems(t *Term, st *store.State) func(cluster.Container) (why str
 		if why := problems[c.Node][c.CTID]; why != "" {
 			return "it keeps its former rules: " + why, true
 		}
+		if lost := lostGroups(st, c); c.State == cluster.ContainerRunning && lost != nil {
+			return "it keeps its former rules: the records lack its security group " + lost[0] + "; create that again", true
+		}
 		if mayRun := c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning; mayRun && !answered[c.Node] {
 			return "node " + c.Node + " has not confirmed the rules", false
 		}
 		return "", false
 	}
+}
+
+// lostGroups are those of c's that restored masters lack.
+func lostGroups(st *store.State, c cluster.Container) (names []string) {
+	for _, name := range c.Spec.Net.SecurityGroups {
+		if _, ok := record.SecurityGroup(st.Settings(), name); !ok {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // awaitFirewalls waits for the nodes of some groups' members, and says which have not confirmed the records, or could not apply them.
@@ -175,11 +188,16 @@ func (s *Server) groupInForce(ctx context.Context, st *store.State, name string)
 }
 
 // awaitPeers waits for the containers whose rules name a group that one has joined or left, or in which it has other addresses now.
-func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *store.State) (warnings []string) {
+// setsGroups: the call has named its groups.
+func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *store.State, setsGroups bool) (warnings []string) {
 	c, _ := st.Containers().Get(before.CTID)
 	was, is := before.Spec.Net, c.Spec.Net
 	changed := slices.Concat(was.SecurityGroups, is.SecurityGroups)
-	if len(changed) == 0 || slices.Equal(was.SecurityGroups, is.SecurityGroups) && slices.Equal(was.AllAddresses(), is.AllAddresses()) {
+	if setsGroups && slices.Equal(was.SecurityGroups, is.SecurityGroups) { // it may repeat a call that has left any group
+		for _, g := range record.SecurityGroups(st) {
+			changed = append(changed, g.Name)
+		}
+	} else if len(changed) == 0 || slices.Equal(was.SecurityGroups, is.SecurityGroups) && slices.Equal(was.AllAddresses(), is.AllAddresses()) {
 		return nil
 	}
 	return s.awaitNaming(ctx, st, changed, slices.DeleteFunc(was.FixedAddresses(), func(ip netip.Addr) bool { return slices.Contains(is.FixedAddresses(), ip) }))
@@ -215,16 +233,15 @@ func (s *Server) firewallFindings(st *store.State) (all []cluster.Finding) {
 	problem := firewallProblems(t, st)
 	for c := range record.MembersOf(st, "") {
 		f := cluster.Finding{Code: "firewall-outdated", Severity: cluster.Problem, Object: "container " + record.Label(c)}
-		if why, failed := problem(c); failed {
+		lost := lostGroups(st, c)
+		if why, failed := problem(c); failed && lost == nil {
 			f.Text, f.Do = why, "see the log of the agent on "+c.Node+", which keeps trying"
 			all = append(all, f)
 		}
-		for _, name := range c.Spec.Net.SecurityGroups {
-			if _, ok := record.SecurityGroup(st.Settings(), name); !ok {
-				f.Text = fmt.Sprintf("the records lack its security group %s, so it keeps its rules while it runs, and cannot start or move", name)
-				f.Do = fmt.Sprintf("'vzctl-cluster security-group create %s' with its rules", name)
-				all = append(all, f)
-			}
+		for _, name := range lost {
+			f.Text = fmt.Sprintf("the records lack its security group %s, so it keeps its rules while it runs, and cannot start or move", name)
+			f.Do = fmt.Sprintf("'vzctl-cluster security-group create %s' with its rules", name)
+			all = append(all, f)
 		}
 	}
 	return all

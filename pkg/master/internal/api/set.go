@@ -105,7 +105,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	warnings = append(warnings, s.awaitPeers(ctx, before, st)...)
+	warnings = append(warnings, s.awaitPeers(ctx, before, st, slices.Contains(r.Fields, cluster.FieldSecurityGroups))...)
 	out, err := s.containerNow(st, ctid)
 	warn(warn(out, cluster.CodeUnconfirmed, warnings...), cluster.CodeSpareLost, lost...)
 	if slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {

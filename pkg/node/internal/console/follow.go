@@ -37,6 +37,9 @@ func openLog(path string) (logFile, error) {
 		return logFile{}, err
 	}
 	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		f.Close()
+	}
 	return logFile{f, size}, err
 }
 
@@ -53,12 +56,15 @@ func (l logFile) cursorAt(offset int64) cursor {
 // Read returns at most limit bytes of a log: those that follow the cursor after, or without one its last.
 func (k *Client) Read(ctid, after string, limit int64) (*vzpb.ConsoleLogResponse, error) {
 	now, err := openLog(k.LogFile(ctid))
-	defer now.f.Close()
-	old, errOld := openLog(k.LogFile(ctid) + rotated)
-	defer old.f.Close()
-	if err = errors.Join(err, errOld); err != nil {
+	if err != nil {
 		return nil, err
 	}
+	defer now.f.Close()
+	old, err := openLog(k.LogFile(ctid) + rotated)
+	if err != nil {
+		return nil, err
+	}
+	defer old.f.Close()
 	if now.f != nil && old.f != nil && sameFile(now.f, old.f) { // it was rotated just now
 		old.size = 0
 	}

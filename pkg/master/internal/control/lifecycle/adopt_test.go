@@ -165,3 +165,13 @@ func TestAdoptionKeepsLocalVolumes(t *testing.T) {
 		t.Errorf("the copy on n1 would be discarded: %+v", c)
 	}
 }
+
+func TestAdoptionKeepsSecurityGroups(t *testing.T) {
+	c := cluster.Container{CTID: "101", Node: "n1", SpecGen: 1, Spec: cluster.Spec{Template: "busybox", Privileged: true}.WithDefaults()}
+	later := c
+	later.SpecGen, later.Spec.Net.SecurityGroups = 2, []string{"web"}
+	err := adoptFiles(&c, cluster.CopyRecord{Role: cluster.HeldAsContainer, Container: &later}, "n1")
+	if err != nil || len(c.Spec.Net.SecurityGroups) != 1 {
+		t.Errorf("its groups are %v: %v", c.Spec.Net.SecurityGroups, err)
+	}
+}
