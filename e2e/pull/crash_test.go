@@ -1,6 +1,7 @@
 package pull
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -18,7 +19,9 @@ func (s *shell) killedAt(point failpoint.Point, args ...string) int {
 	trap := must(failpoint.Dir(must(s.c.Lab.RunPath("n1", "failpoints"))).Arm(point, "", 1, failpoint.Kill))
 	before, cmd := node().AgentStarts, s.command(args...)
 	check(cmd.Start())
-	harness.Check(s, trap.Wait(s.Context()))
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	harness.Check(s, trap.Wait(ctx))
 	s.await("the next agent", func() error {
 		err := s.c.Lab.Start("n1") // it does nothing while the old one is still dying
 		if n := node(); err != nil || n.State != cluster.NodeOnline || n.AgentStarts <= before {
@@ -30,7 +33,7 @@ func (s *shell) killedAt(point failpoint.Point, args ...string) int {
 	return cmd.ProcessState.ExitCode()
 }
 
-// testCrashes: a rebuild that is interrupted has either changed nothing, or is finished and can be undone.
+// testCrashes: a rebuild that is interrupted has either left the old root, or is finished and can be undone.
 func testCrashes(p publisher) {
 	p.run(0, "pulled", "template", "pull", p.push("tools/crash:new", reporterImage("new")))
 	p.run(0, "runs", "create", "app", "--image", p.push("tools/crash:old", reporterImage("old")), dataVolume, "--on", "n1", "--start")
@@ -44,7 +47,7 @@ func testCrashes(p publisher) {
 		p.await("its start", func() error { return p.command("exec", "app", "true").Run() })
 		p.run(0, fmt.Sprintf("^%s %d %d\n$", release, restarts+1, restarts), "exec", "app", "echo $(cat /release) $(wc -l <starts) $(cat stops 2>/dev/null | wc -l)")
 	}
-	after(failpoint.HostCapture.Before(), 4, "old", "--image", "crash-new")
+	after(failpoint.HostArchive.Before(), 4, "old", "--image", "crash-new")
 	for _, point := range []failpoint.Point{failpoint.HostRetire.Before(), failpoint.HostLive.Before(), failpoint.HostLive.After()} {
 		after(point, 0, "new", "--image", "crash-new")
 		after(point, 0, "old", "--undo")
