@@ -117,10 +117,19 @@ func TestLimitsOfRegistries(t *testing.T) {
 	})
 }
 
+// packedLayer is listed in an image's configuration by the digest of its plain form.
+type packedLayer struct {
+	v1.Layer
+	plain v1.Layer
+}
+
+func (l packedLayer) DiffID() (v1.Hash, error) { return l.plain.Digest() }
+
 func TestLayerInDockersZstd(t *testing.T) {
-	packed := must(zstd.NewWriter(nil)).EncodeAll(must(io.ReadAll(must(layerOf("etc/platform", "linux/amd64").Compressed()))), nil)
+	plain := layerOf("etc/platform", "linux/amd64")
+	packed := must(zstd.NewWriter(nil)).EncodeAll(must(io.ReadAll(must(plain.Compressed()))), nil)
 	f, image := files{}, must(mutate.ConfigFile(empty.Image, &v1.ConfigFile{OS: "linux", Architecture: "amd64"}))
-	f.push("latest", must(mutate.AppendLayers(image, baseLayer, static.NewLayer(packed, "application/vnd.docker.image.rootfs.diff.tar.zstd"))))
+	f.push("latest", must(mutate.AppendLayers(image, baseLayer, packedLayer{static.NewLayer(packed, "application/vnd.docker.image.rootfs.diff.tar.zstd"), plain})))
 	newSite(t, f).runs("reg:team/base")
 }
 
