@@ -42,13 +42,8 @@ guest web1 n1; guest vpn1 n1`,
 	{file: "docs/shared-storage.md"},
 	{
 		file: "docs/networking.md",
-		cleanUp: `vz network set default --anti-spoofing no
+		cleanUp: `vz network set default --anti-spoofing no; vz security-group remove db; vz security-group remove web
 for net in back lan dmz public; do vz network remove $net; done`,
-	},
-	{
-		file:    "docs/firewall.md",
-		setUp:   `guest shop n1; guest orders n2`,
-		cleanUp: `vz security-group remove db; vz security-group remove web`,
 	},
 	{
 		file: "docs/guests.md",

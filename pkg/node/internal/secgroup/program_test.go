@@ -283,6 +283,12 @@ func TestFailedChangeKeepsTheRules(t *testing.T) {
 	if err := b.Set(t.Context(), "101", Want{Groups: []string{"unknown"}}); err == nil || !open() {
 		t.Errorf("with an unknown group: %v, open: %v", err, open())
 	}
+	if problems := b.Sync(t.Context()); problems["101"] == "" {
+		t.Error("the failed change is forgotten")
+	}
+	if err := b.Set(t.Context(), "101", Want{Groups: []string{"g"}}); err != nil {
+		t.Fatal(err)
+	}
 	b.Define(cluster.FirewallPolicy{Rules: map[string][]string{"g": {"in tcp 81 of a later release"}}})
 	if problems := b.Sync(t.Context()); problems["101"] == "" || !open() {
 		t.Errorf("with an unknown rule: %v, open: %v", problems, open())
