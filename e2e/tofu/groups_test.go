@@ -20,7 +20,7 @@ resource "vzcluster_container" "store" {
 }`)
 	p.apply("3 added")
 	p.sh("vz security-group show store", "in tcp 5432 from front", "out none", "(store)")
-	p.reimport("security_group.front", "front", "security_group.store", "store")
+	p.reimport("security_group.front", "front", "security_group.store", "store", "container.store", "store")
 
 	t.Log("a change and drift")
 	p.edit("5432", "5433")
