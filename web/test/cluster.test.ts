@@ -106,7 +106,7 @@ await step("a security group is created, given to a container, changed and remov
   await order("New group", heading, { Name: "edge", Description: markup, Rules: "in tcp 80,443\nin icmp" }, "Create");
   await sees("in tcp 80,443", card("Details"));
   await staysText(card("Details"));
-  await open("containers/front");
+  await open("containers/front/settings");
   await order("Edit", card("Networking"), { "Security groups": "edge" }, "Save");
   await sees("0 in, 0 out", card("Networking"));
   await open("security-groups/edge");
