@@ -206,9 +206,12 @@ func TestSecurityGroupsUnderFaults(t *testing.T) {
 		member, err := l.Start(timely(t), "member", "n2", "--network", "bridged", "--ipadd", "auto", "--security-group", "other")
 		harness.Check(t, errors.Join(err, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGTERM))) // that keeps its containers from a failover
 		eventually(t, "the agent has ended", func() bool { return l.Lab.Kill("n1", lab.RoleNode, 0) != nil })
-		again, err := l.CLI(timely(t), "set", "member", "--security-group", "other")
-		harness.Check(t, err)
-		has(t, again.Stderr, "have not confirmed")
+		for range 2 {
+			left, err := l.CLI(timely(t), "set", "member", "--security-group", "none")
+			harness.Check(t, err)
+			has(t, left.Stderr, "have not confirmed")
+		}
+		ctl(t, "set member --security-group other")
 		r, err := l.CLI(timely(t), "destroy", "member", "--yes", "--force")
 		harness.Check(t, err)
 		has(t, r.Stderr, "n1", "whoever gets "+member.Addresses[0].String())
