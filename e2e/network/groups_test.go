@@ -162,6 +162,31 @@ func TestSecurityGroupsUnderFaults(t *testing.T) {
 		eventually(t, "the rules are in force", func() bool { return !strings.Contains(ctl(t, "security-group show guard"), "problem") })
 		only(t, 82)
 	})
+	t.Run("a member's change fails while a rule that names it cannot be loaded", func(t *testing.T) {
+		start(t, "joining", "n2", "--network bridged --ipadd auto")
+		sh(t, "n1", "mkdir "+block)
+		if r, err := l.CLI(timely(t), "security-group", "set", "guard", "--rule", "in tcp 81 from other"); err != nil || r.Code != 4 {
+			t.Errorf("exit %d, %q, %v", r.Code, r.Stderr, err)
+		}
+		refused(t, "set joining --security-group other", 4, "keeps its former rules on n1")
+		sh(t, "n1", "rmdir "+block)
+		ctl(t, "security-group set guard", "--rule-del", "in tcp 81 from other")
+	})
+	t.Run("a change of rules waits for the target of a migration", func(t *testing.T) {
+		held := arm(t, "n1", failpoint.SourceDump.Before(), g, failpoint.Hold)
+		ctl(t, "migrate guarded --to n2 --detach")
+		harness.Check(t, held.Wait(timely(t)))
+		sh(t, "n2", "mkdir "+block)
+		if r, err := l.CLI(timely(t), "security-group", "set", "guard", "--rule-del", "in tcp 82", "--rule", "in tcp 80"); err != nil || r.Code != 4 {
+			t.Errorf("exit %d, %q, %v", r.Code, r.Stderr, err)
+		}
+		sh(t, "n2", "rmdir "+block)
+		ctl(t, "security-group set guard", "--rule-del", "in tcp 80", "--rule", "in tcp 82")
+		harness.Check(t, held.Release())
+		runsOn(t, g, "n2")
+		only(t, 82)
+		ctl(t, "migrate guarded --to n1")
+	})
 	t.Run("no port opens without its rules", func(t *testing.T) {
 		arm(t, "n2", loadRules.Before(), Guest{}, failpoint.Fail)
 		if r, err := l.CLI(timely(t), "migrate", "guarded", "--to", "n2"); err != nil || r.Code == 0 {

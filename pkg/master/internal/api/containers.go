@@ -242,7 +242,8 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		return c.Move(cluster.ContainerDestroying, "")
 	})
 	if err == nil && !r.DryRun && len(net.SecurityGroups) > 0 {
-		warn(out, cluster.CodeUnconfirmed, s.awaitNaming(ctx, s.store.View(), net.SecurityGroups, net.FixedAddresses())...)
+		ofPeers, _ := s.awaitNaming(ctx, s.store.View(), net.SecurityGroups, net.FixedAddresses()) // the container goes in any case
+		warn(out, cluster.CodeUnconfirmed, ofPeers...)
 	}
 	return warn(out, cluster.CodeLeftOut, lost...), err
 }

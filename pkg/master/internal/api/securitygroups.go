@@ -112,7 +112,7 @@ func (s *Server) groupStatus(st *store.State, name string) (g cluster.SecurityGr
 	g, problem := all[i], firewallProblems(t, st)
 	for c := range record.MembersOf(st, name) {
 		m := cluster.GroupMember{CTID: c.CTID, Name: c.Name, Node: c.Node, Addresses: c.Spec.Net.FixedAddresses()}
-		m.Problem, _ = problem(c)
+		m.Problem = problem(c).why
 		if u := t.Registry.Of(c.Node).UsageOf(c); u != nil {
 			m.Dropped = u.Dropped
 		}
@@ -121,23 +121,36 @@ func (s *Server) groupStatus(st *store.State, name string) (g cluster.SecurityGr
 	return g, nil
 }
 
-// firewallProblems returns a function that tells why a container may run with other rules than st has. failed: its node has said so.
-func firewallProblems(t *Term, st *store.State) func(cluster.Container) (why string, failed bool) {
+// firewallProblem tells why a container may run with other rules than the records have.
+type firewallProblem struct {
+	why    string // empty: it does not
+	node   string
+	failed bool // otherwise the node has not answered
+}
+
+// firewallProblems returns a function that asks a container's node, and both ends of its migration.
+func firewallProblems(t *Term, st *store.State) func(cluster.Container) firewallProblem {
 	answered, problems := map[string]bool{}, map[string]map[string]string{}
-	return func(c cluster.Container) (string, bool) {
-		if _, asked := answered[c.Node]; !asked {
-			answered[c.Node], problems[c.Node] = t.Firewall(st, c.Node)
+	return func(c cluster.Container) (found firewallProblem) {
+		nodes := []string{c.Node}
+		if m := record.OpenMigration(st.Migrations(), c); m != nil && m.Phase != cluster.PhaseAborting && m.Target != c.Node {
+			nodes = append(nodes, m.Target)
 		}
-		if why := problems[c.Node][c.CTID]; why != "" {
-			return "it keeps its former rules: " + why, true
+		for _, node := range nodes {
+			if _, asked := answered[node]; !asked {
+				answered[node], problems[node] = t.Firewall(st, node)
+			}
+			if why := problems[node][c.CTID]; why != "" {
+				return firewallProblem{"it keeps its former rules on " + node + ": " + why, node, true}
+			}
+			if mayRun := c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning; mayRun && !answered[node] && found.why == "" {
+				found = firewallProblem{"node " + node + " has not confirmed the rules", node, false}
+			}
 		}
 		if lost := lostGroups(st, c); c.State == cluster.ContainerRunning && lost != nil {
-			return "it keeps its former rules: the records lack its security group " + lost[0] + "; create that again", true
+			return firewallProblem{"it keeps its former rules: the records lack its security group " + lost[0] + "; create that again", c.Node, true}
 		}
-		if mayRun := c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning; mayRun && !answered[c.Node] {
-			return "node " + c.Node + " has not confirmed the rules", false
-		}
-		return "", false
+		return found
 	}
 }
 
@@ -160,11 +173,11 @@ func (s *Server) awaitFirewalls(ctx context.Context, groups ...string) (warning,
 		for c := range st.Containers().Where(func(c *cluster.Container) bool {
 			return slices.ContainsFunc(c.Spec.Net.SecurityGroups, func(name string) bool { return slices.Contains(groups, name) })
 		}) {
-			if why, failed := problem(c); failed {
-				failure = "container " + record.Label(c) + ": " + why
-			} else if why != "" {
-				n, _ := st.Nodes().Get(c.Node)
-				silent[c.Node], done = true, done && n.State != cluster.NodeOnline
+			if p := problem(c); p.failed {
+				failure = "container " + record.Label(c) + ": " + p.why
+			} else if p.why != "" {
+				n, _ := st.Nodes().Get(p.node)
+				silent[p.node], done = true, done && n.State != cluster.NodeOnline
 			}
 		}
 		if len(silent) > 0 {
@@ -189,7 +202,7 @@ func (s *Server) groupInForce(ctx context.Context, st *store.State, name string)
 
 // awaitPeers waits for the containers whose rules name a group that one has joined or left, or in which it has other addresses now.
 // setsGroups: the call has named its groups.
-func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *store.State, setsGroups bool) (warnings []string) {
+func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *store.State, setsGroups bool) (warnings []string, _ error) {
 	c, _ := st.Containers().Get(before.CTID)
 	was, is := before.Spec.Net, c.Spec.Net
 	changed := slices.Concat(was.SecurityGroups, is.SecurityGroups)
@@ -198,13 +211,20 @@ func (s *Server) awaitPeers(ctx context.Context, before cluster.Container, st *s
 			changed = append(changed, g.Name)
 		}
 	} else if len(changed) == 0 || slices.Equal(was.SecurityGroups, is.SecurityGroups) && slices.Equal(was.AllAddresses(), is.AllAddresses()) {
-		return nil
+		return nil, nil
 	}
-	return s.awaitNaming(ctx, st, changed, slices.DeleteFunc(was.FixedAddresses(), func(ip netip.Addr) bool { return slices.Contains(is.FixedAddresses(), ip) }))
+	freed := slices.DeleteFunc(was.FixedAddresses(), func(ip netip.Addr) bool { return slices.Contains(is.FixedAddresses(), ip) })
+	warnings, failed := s.awaitNaming(ctx, st, changed, freed)
+	if failed {
+		return nil, rpcerr.Refuse("container %s: the change is stored, but not in force for all whose rules name its groups: %s; the nodes keep trying",
+			record.Label(c), strings.Join(warnings, "; "))
+	}
+	return warnings, nil
 }
 
 // awaitNaming waits for the containers whose rules name some groups. freed are addresses that members have given up.
-func (s *Server) awaitNaming(ctx context.Context, st *store.State, groups []string, freed []netip.Addr) (warnings []string) {
+// failed: a node has answered that it could not follow.
+func (s *Server) awaitNaming(ctx context.Context, st *store.State, groups []string, freed []netip.Addr) (warnings []string, failed bool) {
 	var naming []string
 	for _, g := range record.SecurityGroups(st) {
 		if slices.ContainsFunc(g.Peers(), func(peer string) bool { return slices.Contains(groups, peer) }) {
@@ -212,7 +232,7 @@ func (s *Server) awaitNaming(ctx context.Context, st *store.State, groups []stri
 		}
 	}
 	if naming == nil {
-		return nil
+		return nil, false
 	}
 	warning, failure := s.awaitFirewalls(ctx, naming...)
 	warnings = slices.DeleteFunc([]string{warning, failure}, func(text string) bool { return text == "" })
@@ -221,7 +241,7 @@ func (s *Server) awaitNaming(ctx context.Context, st *store.State, groups []stri
 		warnings = append(warnings, fmt.Sprintf("until then they take whoever gets %s for a member of %s; pools skip that for 10 minutes",
 			record.Some(freed, " or "), strings.Join(groups, ", ")))
 	}
-	return warnings
+	return warnings, failure != ""
 }
 
 // firewallFindings are verify's.
@@ -234,8 +254,8 @@ func (s *Server) firewallFindings(st *store.State) (all []cluster.Finding) {
 	for c := range record.MembersOf(st, "") {
 		f := cluster.Finding{Code: "firewall-outdated", Severity: cluster.Problem, Object: "container " + record.Label(c)}
 		lost := lostGroups(st, c)
-		if why, failed := problem(c); failed && lost == nil {
-			f.Text, f.Do = why, "see the log of the agent on "+c.Node+", which keeps trying"
+		if p := problem(c); p.failed && lost == nil {
+			f.Text, f.Do = p.why, "see the log of the agent on "+p.node+", which keeps trying"
 			all = append(all, f)
 		}
 		for _, name := range lost {

@@ -105,7 +105,11 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	warnings = append(warnings, s.awaitPeers(ctx, before, st, slices.Contains(r.Fields, cluster.FieldSecurityGroups))...)
+	ofPeers, err := s.awaitPeers(ctx, before, st, slices.Contains(r.Fields, cluster.FieldSecurityGroups))
+	if err != nil {
+		return nil, err
+	}
+	warnings = append(warnings, ofPeers...)
 	out, err := s.containerNow(st, ctid)
 	warn(warn(out, cluster.CodeUnconfirmed, warnings...), cluster.CodeSpareLost, lost...)
 	if slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
