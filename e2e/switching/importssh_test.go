@@ -106,10 +106,13 @@ func TestImportFromProxmoxOverSSH(t *testing.T) {
 		{`old 'lxc-attach -n 502 -- sh -ec "cd /srv; mkdir -p old/sub directory/sub hidden; echo a >old/sub/a; ln old/sub/a kept; echo first >same; touch -d 2020-01-01 same
 			touch owned \"a b*[\" \$(printf \"caf\\351\"); mkfifo fifo; echo under >hidden/under; mount -t tmpfs tmpfs hidden; touch hidden/over
 			head -c 6000000 /dev/urandom >large; sleep 2; setsid /churn >/dev/null 2>&1 </dev/null &"'`, 0, `^$`},
+		{`old 'mkdir -p /etc/pve/firewall && printf "[OPTIONS]\nenable: 1\n[RULES]\nIN SSH(ACCEPT) -source office\n" >/etc/pve/firewall/502.fw &&
+			printf "[OPTIONS]\nenable: 1\n[ALIASES]\noffice 10.77.9.0/24\n" >/etc/pve/firewall/cluster.fw'`, 0, `^$`},
 		{from + `502 --dry-run && old 'lxc-info -s -H -n 502'`, 0, `would be imported to n1; nothing was changed\nRUNNING$`},
 		{from + `502`, 0, `round 2: .*last round: [0-9.]+ ?[BK].*shop.* is running on n1.*no blockers$`},
 		{`old 'grep -m1 onboot /etc/pve/lxc/502.conf'; vzctl exec 502 'grep -c " /srv/data " /proc/mounts; cat /srv/hidden/*'`, 0, `^onboot: 0\n1\nunder$`},
-		{`vzctl exec 502 "$(manifest /srv /bin /www)" >here && vzctl-cluster destroy 502 --force`, 0, `gone`},
+		{`vzctl-cluster security-group show pve-shop`, 0, `in tcp 22 from 10.77.9.0/24\n.*\(shop\) 10.77.1.40`},
+		{`vzctl exec 502 "$(manifest /srv /bin /www)" >here && vzctl-cluster destroy 502 --force && vzctl-cluster security-group remove pve-shop`, 0, `gone`},
 		{`old 'pct start 502' && manifest /srv /bin /www | old 'lxc-attach -n 502 sh' | diff -a - here && grep -ac 'moved9001/link.* 2 ' here`, 0, `^2$`},
 	})
 }
