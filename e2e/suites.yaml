@@ -895,6 +895,15 @@ suites:
     args: [-vm]
     needs: [vm-13]
     guards: [pkg/node/network]
+  - name: vm-groups
+    groups: [vm]
+    minutes: 3
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestSecurityGroups]
+    args: [-vm]
+    needs: [vm-12]
+    guards: [pkg/node/internal/secgroup]
   - name: vm-apparmor
     groups: [vm]
     minutes: 9.5

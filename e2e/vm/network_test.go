@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -44,4 +45,38 @@ func TestNetworks(t *testing.T) {
 		peer.do(t, "set", "--network", "forty", "--ipdel", "fd30::2")
 		peer.sh(t, "if ping -c 3 -w 5 10.30.0.1; then exit 1; fi")
 	})
+}
+
+// TestSecurityGroups has the filters pass the eBPF verifiers of both of Debian's kernels.
+func TestSecurityGroups(t *testing.T) {
+	l, _, _ := newCluster(t, debian12)
+	defer l.finish()
+	var server, peer *guest
+	l.seed(func() { server, peer = l.createCounter("101"), l.create(t, "102", "busybox") }, "busybox")
+	l.boot(debian12, debian13)
+	run(t, l.ctl, "security-group", "create", "peers", "--rule", "in tcp 1")
+	many := []string{l.ctl, "security-group", "create", "server", "--rule", "in tcp 6379 from " + outsideIP, "--rule", "in icmp from peers", "--rule", "out icmp"}
+	for i := range 97 {
+		many = append(many, "--rule", fmt.Sprintf("in udp %d,%d-%d from fd00:%x::/64", 1000+i, 2000+2*i, 2001+2*i, i+1))
+	}
+	run(t, many...)
+	server.do(t, "set", "--security-group", "server")
+	server.do(t, "start")
+	peer.do(t, "start")
+	c := server.connect(t)
+	enforced := func(t *testing.T) {
+		peer.do(t, "set", "--security-group", "none")
+		peer.sh(t, "if ping -c 2 -w 4 "+server.ip+"; then exit 1; fi")
+		peer.do(t, "set", "--security-group", "peers")
+		peer.sh(t, "ping -c 1 -w 30 "+server.ip)
+		equal(t, "the answer to a stranger", peer.sh(t, "echo | nc -w 4 "+server.ip+" 6379 || :"), "")
+		eventually(t, "the drop is counted", func() bool { return strings.Contains(server.do(t, "show"), "last: in tcp 6379 from "+peer.ip) })
+		server.connect(t).alive(t)
+	}
+	check(t, "the rules hold on Linux 6.1", enforced)
+	check(t, "a connection survives the move to Linux 6.12", func(t *testing.T) {
+		server.move(t)
+		c.alive(t)
+	})
+	check(t, "the rules hold there", enforced)
 }
