@@ -212,6 +212,8 @@ func TestNames(t *testing.T) {
 	t.Run("the setting of an existing network", func(t *testing.T) {
 		refused(t, "network set bridged --dns yes", 2, "gateway node")
 		refused(t, "network set office --dns no", 4, "name server of running or suspended containers")
+		ctl(t, "set both --nameserver 10.53.0.1")
+		refused(t, "network set office --dns no", 4, "(both)")
 		ctl(t, "set both --nameserver "+lab.Gateway)
 		has(t, inside(t, both, "cat /etc/resolv.conf"), lab.Gateway, "!10.53.0.1", "!internal")
 		ctl(t, "stop clerk")

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -72,6 +73,12 @@ func renamed(old, st *store.State, nodes map[string]bool) map[string]bool {
 		was, _ := old.Containers().Get(c.CTID)
 		if c.Name != was.Name || c.State == cluster.ContainerDestroying || !reflect.DeepEqual(c.Spec.Net, was.Spec.Net) {
 			networks = append(append(networks, c.Spec.Net.Needs()...), was.Spec.Net.Needs()...)
+		}
+		for _, name := range []string{c.Name, was.Name} { // see dnsName
+			if ctid, ok := strings.CutPrefix(name, "ct"); ok && c.Name != was.Name {
+				other, _ := st.Containers().Get(ctid)
+				networks = append(networks, other.Spec.Net.Needs()...)
+			}
 		}
 	}
 	if networks != nil {

@@ -40,3 +40,16 @@ func TestZones(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+func TestTakingADefaultNameTellsItsGateway(t *testing.T) {
+	with := func(name string) *store.State {
+		return recordtest.State(t, func(tx *store.Tx) {
+			tx.Networks().Put(cluster.NetworkDef{Name: "a", GatewayNode: "n1", DNS: new(true)})
+			tx.Containers().Put(cluster.Container{CTID: "100", Spec: cluster.Spec{Net: cluster.Network{Name: "a"}}})
+			tx.Containers().Put(cluster.Container{CTID: "101", Name: name})
+		})
+	}
+	if !renamed(with("other"), with("ct100"), map[string]bool{})["n1"] {
+		t.Error("the gateway goes on answering for ct100")
+	}
+}

@@ -39,12 +39,13 @@ func (w Writer) FromNetworks(n cluster.Network) (servers, search []string) {
 	return servers, search
 }
 
-// namesOf is the function of that name with what the container gets from its networks.
+// namesOf is the function of that name with what the container gets from its networks or its node.
 func (w Writer) namesOf(c cluster.Container) names {
 	n := namesOf(c)
-	servers, search := w.FromNetworks(c.Spec.Net)
-	n.OfNetworks, n.SearchOfNetworks = servers != nil, search != nil
-	n.Nameserver, n.Search = slices.Concat(n.Nameserver, servers), slices.Concat(n.Search, search)
+	n.NetworkServers, n.NetworkSearch = w.FromNetworks(c.Spec.Net)
+	if len(n.servers()) == 0 {
+		n.NodeServers = w.Nameservers
+	}
 	return n
 }
 
@@ -61,9 +62,23 @@ type names struct {
 	Addresses  []string `json:"addresses,omitempty"`
 	Nameserver []string `json:"nameserver,omitempty"`
 	Search     []string `json:"search,omitempty"`
-	// OfNetworks and SearchOfNetworks: those are no parameters, so they leave the guest's own lines alone.
-	OfNetworks       bool `json:"of_networks,omitempty"`
-	SearchOfNetworks bool `json:"search_of_networks,omitempty"`
+	// These are no parameters, so they leave the guest's own lines alone. Older agents ignore them.
+	NetworkServers []string `json:"network_servers,omitempty"`
+	NetworkSearch  []string `json:"network_search,omitempty"`
+	NodeServers    []string `json:"node_servers,omitempty"` // of the node that has written them
+}
+
+func (n names) servers() []string {
+	return slices.Concat(n.Nameserver, n.NetworkServers, n.NodeServers)
+}
+func (n names) search() []string { return slices.Concat(n.Search, n.NetworkSearch) }
+
+func (n names) sameServers(o names) bool {
+	return slices.Equal(n.Nameserver, o.Nameserver) && slices.Equal(n.NetworkServers, o.NetworkServers)
+}
+
+func (n names) sameSearch(o names) bool {
+	return slices.Equal(n.Search, o.Search) && slices.Equal(n.NetworkSearch, o.NetworkSearch)
 }
 
 func namesOf(c cluster.Container) names {
@@ -122,7 +137,12 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 		}
 		files["etc/hosts"] = editHosts(cmp.Or(text, localHosts), old, n)
 	}
-	if !slices.Equal(n.Nameserver, old.Nameserver) || !slices.Equal(n.Search, old.Search) {
+	_, notLink := root.Readlink("etc/resolv.conf") // a link leads to the guest's own resolver, and only a parameter replaces it
+	given := !slices.Equal(n.Nameserver, old.Nameserver) || !slices.Equal(n.Search, old.Search)
+	if n.sameServers(old) && old.NodeServers != nil {
+		n.NodeServers = old.NodeServers // their lines stay
+	}
+	if given || notLink != nil && (!n.sameServers(old) || !n.sameSearch(old)) {
 		text, err := readRooted(root, "etc/resolv.conf")
 		if err != nil {
 			return err
@@ -179,12 +199,6 @@ func editHosts(text string, old, n names) string {
 // editResolver replaces the name servers and the search domains of resolv.conf, each only if it differs from old.
 // Where no parameter names them, before or after, those that the guest has added stay, and come first.
 func (w Writer) editResolver(text string, old *names, n names) string {
-	serversOf := func(n names) []string {
-		if len(n.Nameserver) == 0 {
-			return w.Nameservers
-		}
-		return n.Nameserver
-	}
 	// replace takes out the lines with some keys, and returns the values that they are to have.
 	replace := func(keys, was, now []string, keepOwn bool) (values []string) {
 		text = keepLines(text, func(f []string) bool {
@@ -203,15 +217,16 @@ func (w Writer) editResolver(text string, old *names, n names) string {
 		return append(values, now...)
 	}
 	was := *cmp.Or(old, &names{})
-	if old == nil || !slices.Equal(old.Nameserver, n.Nameserver) {
-		given := len(was.Nameserver) > 0 && !was.OfNetworks || len(n.Nameserver) > 0 && !n.OfNetworks
-		for _, s := range replace([]string{"nameserver"}, serversOf(was), serversOf(n), !given) {
+	if len(was.servers()) == 0 { // an older agent has not noted its node's
+		was.NodeServers = w.Nameservers
+	}
+	if old == nil || !n.sameServers(was) {
+		for _, s := range replace([]string{"nameserver"}, was.servers(), n.servers(), len(was.Nameserver)+len(n.Nameserver) == 0) {
 			text += "nameserver " + s + "\n"
 		}
 	}
-	if old == nil || !slices.Equal(old.Search, n.Search) {
-		given := len(was.Search) > 0 && !was.SearchOfNetworks || len(n.Search) > 0 && !n.SearchOfNetworks
-		if all := replace([]string{"search", "domain"}, was.Search, n.Search, !given); len(all) > 0 {
+	if old == nil || !n.sameSearch(was) {
+		if all := replace([]string{"search", "domain"}, was.search(), n.search(), len(was.Search)+len(n.Search) == 0); len(all) > 0 {
 			text += "search " + strings.Join(all, " ") + "\n"
 		}
 	}

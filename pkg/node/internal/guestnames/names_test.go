@@ -1,6 +1,9 @@
 package guestnames
 
 import (
+	"encoding/json"
+	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
@@ -64,14 +67,51 @@ func TestUpdateNames(t *testing.T) {
 }
 
 func TestNetworksLeaveTheGuestsOwnServers(t *testing.T) {
-	w := Writer{Nameservers: []string{"10.0.0.1"}}
-	plain, joined := names{}, names{Nameserver: []string{"10.50.0.1"}, Search: []string{"back.internal"}, OfNetworks: true, SearchOfNetworks: true}
-	const own = "nameserver 10.0.0.99\nsearch corp.example\n"
-	with := w.editResolver("nameserver 10.0.0.1\n"+own, &plain, joined)
-	if want := "nameserver 10.0.0.99\nnameserver 10.50.0.1\nsearch corp.example back.internal\n"; with != want {
-		t.Errorf("in the network: %q, want %q", with, want)
+	if os.Geteuid() != 0 {
+		t.Skip("the files belong to the container's root")
 	}
-	if got, want := w.editResolver(with, &joined, plain), "nameserver 10.0.0.99\nnameserver 10.0.0.1\nsearch corp.example\n"; got != want {
-		t.Errorf("after it: %q, want %q", got, want)
+	c := cluster.Container{CTID: "101", Spec: cluster.Spec{Net: cluster.Network{Name: "back", Addresses: []string{"10.50.0.5/24"}}}}
+	back := cluster.NetworkDef{Name: "back", GatewayNode: "n1", DNS: new(true),
+		Subnets: []cluster.Subnet{{Prefix: netip.MustParsePrefix("10.50.0.0/24"), Gateway: netip.MustParseAddr("10.50.0.1")}}}
+	first, second := Writer{Nameservers: []string{"10.0.0.1"}}, Writer{Nameservers: []string{"10.0.0.2"}}
+	serving := second
+	serving.Network = func(string) cluster.NetworkDef { return back }
+	root := t.TempDir()
+	file := filepath.Join(root, "etc/resolv.conf")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	after := func(step string, w Writer, want string) {
+		t.Helper()
+		must(w.Update(root, c, c))
+		if got, err := os.ReadFile(file); string(got) != want {
+			t.Errorf("%s: %q, %v; want %q", step, got, err, want)
+		}
+	}
+	const own, joined = "nameserver 10.0.0.1\nnameserver 10.0.0.99\nsearch corp.example\n", "nameserver 10.0.0.99\nnameserver 10.50.0.1\nsearch corp.example back.internal\n"
+	must(first.Write(root, c))
+	must(os.WriteFile(file, []byte(own), 0o644))
+	c.Spec.Hostname = "moved"
+	after("on another node", second, own)
+	after("in the network", serving, joined)
+
+	var released struct{ Nameserver, Search []string } // it takes those for parameters that were removed
+	raw, err := os.ReadFile(filepath.Join(root, namesFile))
+	if must(errors.Join(err, json.Unmarshal(raw, &released))); released.Nameserver != nil || released.Search != nil {
+		t.Errorf("an older agent reads %v", released)
+	}
+
+	after("after it", second, "nameserver 10.0.0.99\nnameserver 10.0.0.2\nsearch corp.example\n")
+	after("in the network again", serving, joined)
+	c.Spec.Net.Nameserver = []string{"10.50.0.1"}
+	after("with the gateway as a parameter", serving, "nameserver 10.50.0.1\nsearch corp.example\n")
+
+	c.Spec.Net.Nameserver = nil
+	must(errors.Join(second.Update(root, c, c), os.Remove(file), os.Symlink("../run/systemd/resolve/stub-resolv.conf", file), serving.Update(root, c, c)))
+	if _, err := os.Readlink(file); err != nil {
+		t.Errorf("the guest's link is gone: %v", err)
 	}
 }

@@ -73,14 +73,18 @@ func checkServices(st *store.State, was, def cluster.NetworkDef) error {
 		}
 		return cluster.NetworkDef{}
 	}
+	isGateway := func(server string) bool {
+		return slices.ContainsFunc(was.Subnets, func(s cluster.Subnet) bool { return s.Gateway == cluster.AddrOf(server) })
+	}
 	var users []string
 	for c := range st.Containers().Where(uses(def.Name)) {
-		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning || c.Suspended.ID != 0) && c.Spec.Net.Resolvers(find) != nil {
+		asks := c.Spec.Net.Resolvers(find) != nil || slices.ContainsFunc(c.Spec.Net.Nameserver, isGateway)
+		if asks && (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning || c.Suspended.ID != 0) {
 			users = append(users, record.Label(c))
 		}
 	}
 	if users != nil {
-		return rpcerr.Refuse("network %s: its gateway may be the name server of running or suspended containers: %s; stop them, or give them a --nameserver first", def.Name, record.Some(users, ", "))
+		return rpcerr.Refuse("network %s: its gateway may be the name server of running or suspended containers: %s; stop them, or give them another --nameserver first", def.Name, record.Some(users, ", "))
 	}
 	return nil
 }
