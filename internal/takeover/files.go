@@ -60,7 +60,7 @@ func MoreAccess(c, rec cluster.Container) string {
 	return strings.Join(slices.Compact(more), ", ")
 }
 
-// TakeFiles gives c all that describes the files of the copy whose record is rec.
+// TakeFiles gives c all that describes the files of the copy whose record is rec, and its security groups if that is the newer record.
 func TakeFiles(c *cluster.Container, rec cluster.Container) error {
 	if err := Check(rec); err != nil {
 		return fmt.Errorf("its node's record is not valid: %w", err)
@@ -70,6 +70,9 @@ func TakeFiles(c *cluster.Container, rec cluster.Container) error {
 	}
 	s := c.Spec.WithDisk(rec.Spec.Disk())
 	s.Template, s.Storage, s.Volumes = rec.Spec.Template, rec.Spec.Storage, slices.Clone(rec.Spec.Volumes)
+	if groups := rec.Spec.Net.SecurityGroups; rec.SpecGen > c.SpecGen || rec.SpecGen == c.SpecGen && len(groups) > 0 {
+		s.Net.SecurityGroups = slices.Clone(groups)
+	}
 	c.Spec, c.SpecGen, c.Digest, c.IDBase = s, max(c.SpecGen, rec.SpecGen)+1, rec.Digest, rec.IDBase
 	c.DiskBefore, c.AttachmentsBefore, c.Snapshots, c.Suspended = nil, nil, rec.Snapshots, rec.Suspended
 	if rec.Task.ID > c.Task.ID { // later snapshots need higher IDs

@@ -82,3 +82,17 @@ func TestNodeRecordGivesNoRights(t *testing.T) {
 		}
 	}
 }
+
+func TestTheNewerRecordHasTheSecurityGroups(t *testing.T) {
+	for _, one := range []struct {
+		generation   uint64 // of the copy's record; the masters' has 2
+		copied, want []string
+	}{{3, []string{"new"}, []string{"new"}}, {3, nil, nil}, {1, []string{"old"}, []string{"stored"}}, {1, nil, []string{"stored"}}} {
+		c, rec := container(), container()
+		c.SpecGen, c.Spec.Net.SecurityGroups = 2, []string{"stored"}
+		rec.SpecGen, rec.Spec.Net.SecurityGroups = one.generation, one.copied
+		if err := TakeFiles(&c, rec); err != nil || !slices.Equal(c.Spec.Net.SecurityGroups, one.want) {
+			t.Errorf("%v: %v, %v", one, c.Spec.Net.SecurityGroups, err)
+		}
+	}
+}

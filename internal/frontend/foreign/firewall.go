@@ -217,8 +217,10 @@ func (f *firewall) trafficOf(out bool, macro string, options map[string]string) 
 		near, far = far, near
 	}
 	peers, err := f.names.subnets(far)
+	var wider string
 	if err == nil && near != "" {
 		peers, err = f.reaching(near, peers)
+		wider = "it is for all of the container's addresses here, also for those that the guest or --ipadd adds"
 	}
 	if err != nil {
 		return nil, "", err
@@ -233,7 +235,7 @@ func (f *firewall) trafficOf(out bool, macro string, options map[string]string) 
 		protocol, list, _ := strings.Cut(strings.ToLower(service), "/")
 		only := map[string]netip.Prefix{"icmp": anyIPv4, "1": anyIPv4, "icmpv6": anyIPv6, "ipv6-icmp": anyIPv6, "58": anyIPv6}[protocol]
 		if only.IsValid() && list != "" && list != "any" {
-			rough = "it is for all types of ICMP here"
+			rough = strings.TrimSuffix("it is for all types of ICMP here; "+wider, "; ")
 		}
 		if only.IsValid() {
 			protocol, list = cluster.ProtocolICMP, ""
@@ -254,7 +256,7 @@ func (f *firewall) trafficOf(out bool, macro string, options map[string]string) 
 			}
 		}
 	}
-	return all, rough, nil
+	return all, cmp.Or(rough, wider), nil
 }
 
 // reaching keeps the peers of the IP versions in which near has the container's addresses.

@@ -118,7 +118,7 @@ func orderStart(tx *store.Tx, c *cluster.Container) error {
 	if c.Want == cluster.WantRunning && c.Failed != c.RunGen {
 		return cmp.Or(reachable(tx, *c), known(tx, *c)) // it runs, or the order is under way
 	}
-	if err := reachable(tx, *c); err != nil {
+	if err := cmp.Or(reachable(tx, *c), record.HasItsGroups(tx.State(), *c)); err != nil {
 		return err
 	}
 	n, _ := tx.Nodes().Get(c.Node)
@@ -170,6 +170,9 @@ func (s *Server) stop(ctx context.Context, method string, r *vzpb.ContainerOpReq
 		case c.State != cluster.ContainerRunning:
 			return orderStart(tx, c)
 		default:
+			if err := record.HasItsGroups(tx.State(), *c); err != nil {
+				return err
+			}
 			record.DoubtGuard(c)
 		}
 		err := orderStop(tx, c, r.Force, cmp.Or(timeout, record.DefaultStopTimeout))

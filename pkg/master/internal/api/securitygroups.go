@@ -147,21 +147,40 @@ func firewallProblems(t *Term, st *store.State) func(cluster.Container) firewall
 				found = firewallProblem{"node " + node + " has not confirmed the rules", node, false}
 			}
 		}
-		if lost := lostGroups(st, c); c.State == cluster.ContainerRunning && lost != nil {
+		if lost := record.LostGroups(st, c); c.State == cluster.ContainerRunning && lost != nil {
 			return firewallProblem{"it keeps its former rules: the records lack its security group " + lost[0] + "; create that again", c.Node, true}
 		}
 		return found
 	}
 }
 
-// lostGroups are those of c's that restored masters lack.
-func lostGroups(st *store.State, c cluster.Container) (names []string) {
-	for _, name := range c.Spec.Net.SecurityGroups {
-		if _, ok := record.SecurityGroup(st.Settings(), name); !ok {
-			names = append(names, name)
+// unaccounted warns of containers whose rules restored masters do not know, and so cannot change.
+func (s *Server) unaccounted() (warning string) {
+	t, st := s.term.Load(), s.store.View()
+	if t == nil {
+		return ""
+	}
+	var found []string
+	for c := range st.Containers().Where(func(c *cluster.Container) bool {
+		return c.Adopt || c.State == cluster.ContainerRunning && record.LostGroups(st, *c) != nil
+	}) {
+		found = append(found, record.Label(c))
+	}
+	seen, _ := t.Registry.Snapshot()
+	for _, r := range seen.Nodes {
+		if r == nil {
+			continue
+		}
+		for _, cp := range r.Copies {
+			if _, known := st.Containers().Get(cp.CTID); !known && cp.State == cluster.CopyRunning {
+				found = append(found, cp.CTID)
+			}
 		}
 	}
-	return names
+	if slices.Sort(found); found == nil {
+		return ""
+	}
+	return "the records may lack the security groups of these containers, so they may keep their former rules and members: " + record.Some(found, ", ") + "; see 'verify'"
 }
 
 // awaitFirewalls waits for the nodes of some groups' members, and says which have not confirmed the records, or could not apply them.
@@ -197,7 +216,11 @@ func (s *Server) groupInForce(ctx context.Context, st *store.State, name string)
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return withJSON(&vzpb.SecurityGroupResponse{Warning: warning}, g)
+	return withJSON(&vzpb.SecurityGroupResponse{Warning: strings.Join(nonEmpty(warning, s.unaccounted()), "; ")}, g)
+}
+
+func nonEmpty(texts ...string) []string {
+	return slices.DeleteFunc(texts, func(text string) bool { return text == "" })
 }
 
 // awaitPeers waits for the containers whose rules name a group that one has joined or left, or in which it has other addresses now.
@@ -231,15 +254,15 @@ func (s *Server) awaitNaming(ctx context.Context, st *store.State, groups []stri
 			naming = append(naming, g.Name)
 		}
 	}
-	if naming == nil {
-		return nil, false
+	var warning, failure string
+	if naming != nil {
+		warning, failure = s.awaitFirewalls(ctx, naming...)
 	}
-	warning, failure := s.awaitFirewalls(ctx, naming...)
-	warnings = slices.DeleteFunc([]string{warning, failure}, func(text string) bool { return text == "" })
+	warnings = nonEmpty(warning, failure, s.unaccounted())
 	if t := s.term.Load(); t != nil && len(warnings) > 0 && len(freed) > 0 {
 		_, _ = t.Allocator.Reserve(ctx, func(tx *placement.Txn) error { tx.MarkForeign(freed); return nil }) // it writes nothing
 		warnings = append(warnings, fmt.Sprintf("until then they take whoever gets %s for a member of %s; pools skip that for 10 minutes",
-			record.Some(freed, " or "), strings.Join(groups, ", ")))
+			record.Some(freed, " or "), record.Some(slices.Compact(groups), ", ")))
 	}
 	return warnings, failure != ""
 }
@@ -253,7 +276,7 @@ func (s *Server) firewallFindings(st *store.State) (all []cluster.Finding) {
 	problem := firewallProblems(t, st)
 	for c := range record.MembersOf(st, "") {
 		f := cluster.Finding{Code: "firewall-outdated", Severity: cluster.Problem, Object: "container " + record.Label(c)}
-		lost := lostGroups(st, c)
+		lost := record.LostGroups(st, c)
 		if p := problem(c); p.failed && lost == nil {
 			f.Text, f.Do = p.why, "see the log of the agent on "+p.node+", which keeps trying"
 			all = append(all, f)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 )
 
@@ -31,7 +32,7 @@ func (a *Allocator) Immovable(c cluster.Container) cluster.Blockers {
 		return pins
 	}
 	n, _ := a.at.Nodes().Get(c.Node)
-	if found := unprovable(c, n); len(found) > 0 {
+	if found := append(unprovable(c, n), record.GroupBlockers(a.at, c)...); len(found) > 0 {
 		return found
 	}
 	if c.State == cluster.ContainerRunning && n.Info.Features.Format >= cluster.Format5 {

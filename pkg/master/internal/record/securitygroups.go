@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -37,4 +38,31 @@ func MembersOf(st *store.State, group string) iter.Seq[cluster.Container] {
 	return st.Containers().Where(func(c *cluster.Container) bool {
 		return group == "" && len(c.Spec.Net.SecurityGroups) > 0 || slices.Contains(c.Spec.Net.SecurityGroups, group)
 	})
+}
+
+// LostGroups are those of c's security groups that restored masters lack.
+func LostGroups(st *store.State, c cluster.Container) (names []string) {
+	for _, name := range c.Spec.Net.SecurityGroups {
+		if _, ok := SecurityGroup(st.Settings(), name); !ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// GroupBlockers keep a container with lost groups where it is: no node could give it its rules.
+func GroupBlockers(st *store.State, c cluster.Container) (found cluster.Blockers) {
+	for _, name := range LostGroups(st, c) {
+		found = append(found, cluster.Blocker{Code: "firewall-outdated", Reason: "the records lack its security group " + name + ", so it could not start again",
+			Remedy: "create that group again, with its rules"})
+	}
+	return found
+}
+
+// HasItsGroups refuses what starts a container with lost groups, or stops it in order to start it again.
+func HasItsGroups(st *store.State, c cluster.Container) error {
+	if found := GroupBlockers(st, c); found != nil {
+		return rpcerr.Refuse("container %s: %v", Label(c), found)
+	}
+	return nil
 }

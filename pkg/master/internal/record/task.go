@@ -14,6 +14,9 @@ import (
 func OpenTask(tx *store.Tx, c *cluster.Container, t cluster.Task, now time.Time) error {
 	n, _ := tx.Nodes().Get(c.Node)
 	err := CanOpenTask(tx.State(), tx.Migrations(), *c, n, t.Kind)
+	if err == nil && t.Stops() && t.Kind != cluster.TaskImport && c.State == cluster.ContainerRunning {
+		err = HasItsGroups(tx.State(), *c)
+	}
 	if err == nil {
 		t.PruneLater = t.Keep != cluster.Retention{} && prunedApart(tx.State(), t.Repository)
 		if t.Kind == cluster.TaskBackup && tx.State().FormatInForce() >= cluster.Format6 {

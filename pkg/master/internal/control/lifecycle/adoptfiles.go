@@ -151,9 +151,6 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 	if rec.SpecGen >= was.SpecGen || s.Validate() != nil {
 		s.Replica, s.ReplicaInterval, s.MaxDataLoss, s.HA = rec.Spec.Replica, rec.Spec.ReplicaInterval, rec.Spec.MaxDataLoss, rec.Spec.HA
 		s.Protect, c.Given = s.Protect || rec.Spec.Protect, rec.Given
-		if groups := rec.Spec.Net.SecurityGroups; len(groups) > 0 {
-			s.Net.SecurityGroups = groups
-		}
 	}
 	if rec.LastBackup.Taken.After(c.LastBackup.Taken) {
 		c.LastBackup = rec.LastBackup
