@@ -2,10 +2,13 @@ package pull
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -59,4 +62,81 @@ func testCrashes(p publisher) {
 	must(p.c.Replicated(p.Context(), "app", time.Minute))
 	p.run(0, "", "migrate", "app", "--to", "n2", "--mode", "restart")
 	p.run(0, "^new$", "exec", "app", "cat /release")
+}
+
+// testCancelled: the host dies in the middle of an exchange, and the operator cancels that. The record says what the root is.
+func testCancelled(p publisher) {
+	p.run(0, "pulled", "template", "pull", p.push("tools/cut:later", reporterImage("later")))
+	old := p.push("tools/cut:earlier", reporterImage("earlier"))
+	hold := func(name string, point failpoint.Point, args ...string) {
+		trap := must(failpoint.Dir(must(p.c.Lab.RunPath("n1", "failpoints"))).Arm(point, p.record(name).CTID, 1, failpoint.Hold))
+		p.run(0, "", append([]string{"rebuild", name, "--detach"}, args...)...)
+		ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
+		defer cancel()
+		harness.Check(p, trap.Wait(ctx))
+	}
+	runs := func(name, release, note string) {
+		p.Helper()
+		p.await(name+" runs", func() error { return p.command("exec", name, "true").Run() })
+		p.run(0, "^"+release+note+"$", "exec", name, "cat /release; cat /note 2>/dev/null; true")
+		if c := p.record(name); c.Spec.Template != "cut-"+release {
+			p.Errorf("%s has the release %s, and its record is %+v", name, release, c)
+		}
+	}
+	shared := map[string]failpoint.Point{"before": failpoint.HostRetire.Before(), "between": failpoint.HostLive.Before(), "after": failpoint.HostLive.After()}
+	for name, point := range shared {
+		p.run(0, "runs", "create", name, "--image", old, "--storage", lab.SharedStorageName, dataVolume+",storage="+lab.SharedStorageName, "--on", "n1", "--start")
+		p.run(0, "", "exec", name, "printf kept >/note; sync")
+		hold(name, point, "--image", "cut-later")
+	}
+	for _, name := range []string{"rebuilt", "undone"} {
+		p.run(0, "runs", "create", name, "--image", old, dataVolume, "--on", "n1", "--start")
+		p.run(0, "", "exec", name, "printf kept >/note; sync")
+	}
+	hold("rebuilt", failpoint.HostLive.After(), "--image", "cut-later")
+	p.run(0, "rebuilt", "rebuild", "undone", "--image", "cut-later")
+	hold("undone", failpoint.HostRetire.Before(), "--undo")
+
+	check(p.c.Lab.Poweroff("n1"))
+	p.await("n1 is offline", func() error {
+		var n harness.Node
+		if err := p.c.JSON(p.Context(), &n, "node", "show", "n1"); err != nil || n.State != cluster.NodeOffline {
+			return fmt.Errorf("%s: %v", n.State, err)
+		}
+		return nil
+	})
+	for _, name := range []string{"rebuilt", "undone", "before", "between", "after"} {
+		p.run(0, "", "cancel", name)
+	}
+	for name := range shared {
+		p.await("the failover of "+name, func() error { return p.command("failover", name, "--host-is-off", "--yes").Run() })
+		runs(name, "earlier", "kept")
+	}
+
+	check(p.c.Lab.Start("n1"))
+	runs("undone", "earlier", "kept")
+	runs("rebuilt", "later", "")
+	p.run(0, "", "rebuild", "rebuilt", "--undo")
+	runs("rebuilt", "earlier", "kept")
+	for name := range shared { // n1 has a journal by which it has rebuilt them
+		p.run(0, "", "migrate", name, "--to", "n1", "--mode", "restart")
+		runs(name, "earlier", "kept")
+	}
+}
+
+// testSlowUndo: an agent that dies while the program saves its data does not cut that short.
+func testSlowUndo(p publisher) {
+	const saver = "trap 'echo saving; sleep 7; echo keys >/data/dump; exit' USR1; echo ready; while :; do sleep 0.1; done"
+	image := p.push("tools/slow:1", reporterImage("earlier"))
+	p.run(0, "created", "create", "slow", "--image", image, dataVolume, "--on", "n1", "--entrypoint", "sh", "--", "-c", saver)
+	p.run(0, "rebuilt", "rebuild", "slow", "--image", image)
+	p.run(0, "", "start", "slow")
+	p.awaitLog("slow", "ready")
+	p.run(0, "", "rebuild", "slow", "--undo", "--detach")
+	p.awaitLog("slow", "saving")
+	check(p.c.Lab.Kill("n1", lab.RoleNode, syscall.SIGKILL))
+	p.await("its data", func() error {
+		return errors.Join(p.c.Lab.Start("n1"), p.command("start", "slow").Run(), p.command("exec", "slow", "grep keys /data/dump").Run())
+	})
+	p.run(0, "", "stop", "slow", "--force")
 }

@@ -237,7 +237,7 @@ func TestApplications(t *testing.T) {
 		name string
 		test func(publisher)
 	}{{"service", testService}, {"settings", testSettings}, {"refusals", testRefusals}, {"rebuild", testRebuild}, {"crashes", testCrashes},
-		{"copies", testCopies}, {"scratch", testScratch}} {
+		{"cancelled", testCancelled}, {"slow undo", testSlowUndo}, {"copies", testCopies}, {"scratch", testScratch}} {
 		t.Run(part.name, func(t *testing.T) {
 			p := p.in(t)
 			defer p.destroyAll()

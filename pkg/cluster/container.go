@@ -178,7 +178,7 @@ type Container struct {
 	Adopted Lineage       `json:"adopted,omitzero"`
 	// Untraced goes with Missing: restored masters have found no sign of where it was last, so it may run on a host that they do not know.
 	Untraced bool `json:"untraced,omitempty"`
-	// Unlisted are the tasks whose end the masters have not learnt, as after a restore of their store. Their snapshots are not removed.
+	// Unlisted are the tasks of which restored masters have not learnt. Their snapshots are not removed.
 	Unlisted TaskRange `json:"unlisted,omitzero"`
 	// StopPending is the RunGen of a stop that was ordered during a start, until the node has carried it out. State says "stopped" even
 	// before. Since [Format6].

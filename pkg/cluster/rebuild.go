@@ -38,6 +38,12 @@ func (c Container) Awaits() Origin {
 	return Origin{}
 }
 
+// ReplacesOnlyRoot tells whether the container's task is a rebuild, or its undoing. The volumes stay, so it is shut down for that.
+func (c Container) ReplacesOnlyRoot() bool {
+	snap, _ := c.FindSnapshot(c.Task.Snapshot)
+	return c.Task.Kind == TaskRestoreSnapshot && (c.Task.Rebuild != nil || snap.RootOnly)
+}
+
 // rootReplaced records the end of a [TaskRestoreSnapshot]. made is the snapshot that it has made if it is a rebuild.
 func (c *Container) rootReplaced(made Snapshot) {
 	restored, _ := c.FindSnapshot(c.Task.Snapshot)

@@ -189,3 +189,15 @@ func (c *Container) receive(v Volume) {
 	c.Spec = c.Spec.WithVolume(v)
 	c.SpecGen++
 }
+
+// SwapInDoubt tells whether the container's last task, a [TaskRestoreSnapshot], was cancelled while its node was offline. That node may have
+// replaced the files all the same, so the masters open the task again when it returns.
+func (c Container) SwapInDoubt() bool {
+	t := c.Task
+	return t.Kind == TaskRestoreSnapshot && !t.Open && t.Diagnostic.Code == CodeNodeOffline && t.Diagnostic.Object == NodeRef(c.Node) && c.State != ContainerDestroying
+}
+
+// SwapAbandoned tells whether a failover has ended [Container.SwapInDoubt]. On shared storage the new owner puts the former files back.
+func (c Container) SwapAbandoned() bool {
+	return c.Task.Kind == TaskRestoreSnapshot && c.Task.Diagnostic.Code == CodeTakenOver
+}

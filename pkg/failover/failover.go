@@ -57,6 +57,8 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	}
 	if c.Task.Open {
 		c.CloseTask(cluster.TaskResult{Error: "its node " + from + " died"}, now)
+	} else if c.SwapInDoubt() {
+		c.Task.Diagnostic = cluster.Diagnose(cluster.CodeTakenOver, cluster.ContainerRef(c.CTID))
 	}
 	c.RevertAttachments()
 	if c.State == cluster.ContainerRunning {

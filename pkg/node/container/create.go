@@ -32,6 +32,9 @@ func (r *Runtime) names() guestnames.Writer { return r.boxes.Names() }
 
 // Attach implements [node.Runtime].
 func (r *Runtime) Attach(ctx context.Context, c cluster.Container) error {
+	if err := r.tasks.UndoSwap(ctx, c); err != nil {
+		return fmt.Errorf("attach %s: put back the files that its cancelled %s has replaced: %w", c.CTID, c.Task.Title(), err)
+	}
 	if err := r.copies.Attach(ctx, c); err != nil {
 		return fmt.Errorf("attach %s: %w", c.CTID, err)
 	}

@@ -62,10 +62,13 @@ func Arrive(c *cluster.Container, m cluster.Migration) {
 }
 
 // Unlocked refuses an order while a migration or task is open: one operation at a time for each container, the lock is the record.
-func Unlocked(tx *store.Tx, c cluster.Container) error { return unlocked(tx.Migrations(), c) }
+func Unlocked(tx *store.Tx, c cluster.Container) error {
+	n, _ := tx.Nodes().Get(c.Node)
+	return unlocked(tx.Migrations(), c, n)
+}
 
-func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
-	if c.Task.Open {
+func unlocked(migrations Getter[cluster.Migration], c cluster.Container, n cluster.Node) error {
+	if c.Task.Open || c.SwapInDoubt() && n.State.Reporting() { // that is about to be opened again
 		return diag.Mark(cluster.CodeLocked, cluster.ContainerRef(c.CTID),
 			rpcerr.RefuseForNow("container %s: its %s is under way; wait for its end ('job show %s' says what it does), or abort it with 'cancel %s'",
 				Label(c), c.Task.Title(), c.TaskJob(), c.CTID))

@@ -31,7 +31,7 @@ func OpenTask(tx *store.Tx, c *cluster.Container, t cluster.Task, now time.Time)
 
 // CanOpenTask says why c, which is on n, cannot have a task now.
 func CanOpenTask(st *store.State, migrations Getter[cluster.Migration], c cluster.Container, n cluster.Node, kind cluster.TaskKind) error {
-	if err := cmp.Or(RequireFormat(st, cluster.Format4, string(kind)), unlocked(migrations, c), Usable(c), DiskSettled(c)); err != nil {
+	if err := cmp.Or(RequireFormat(st, cluster.Format4, string(kind)), unlocked(migrations, c, n), Usable(c), DiskSettled(c)); err != nil {
 		return err
 	}
 	switch {

@@ -47,12 +47,16 @@ func (s Set) Do(ctx context.Context) error {
 		err = failpoint.Do(ctx, failpoint.HostLive, func() error { return move(root.Staged, root.Live) })
 	}
 	if err != nil && !s.Done() {
-		err = errors.Join(err, s.undo())
+		err = errors.Join(err, s.Undo())
 	}
 	return err
 }
 
-func (s Set) undo() error {
+// Begun tells whether an old volume has been moved away, and is still there.
+func (s Set) Begun() bool { return sys.Exists(s[0].Old) }
+
+// Undo puts the old volumes back, after any step of [Set.Do] or of itself.
+func (s Set) Undo() error {
 	for _, v := range slices.Backward(s) {
 		if !sys.Exists(v.Old) {
 			continue

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/pkg/backup"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
@@ -45,12 +45,7 @@ func (t *taskRun) rebuild(ctx context.Context) error {
 		if err := read(capture.Source{Manifest: backup.ManifestOf(t.c), Fill: fill}); err != nil {
 			return err
 		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		t.Progress("shutting it down", 0, 0)
-		t.warn(t.shutDown(ctx, t.c, shutdownPatience))
-		if err := t.endProcesses(); err != nil {
+		if err := t.shutDown(ctx); err != nil {
 			return err
 		}
 		if err := t.refuseDataLoss(ctx); err != nil { // a program may save only as it ends
@@ -58,11 +53,6 @@ func (t *taskRun) rebuild(ctx context.Context) error {
 		}
 		return t.snapshot(ctx)
 	})
-}
-
-func (t *taskRun) endProcesses() error {
-	defer t.copies.Lock(t.c.CTID)()
-	return t.clean(t.c.CTID)
 }
 
 // refuseDataLoss finds data that the new root would lack.
@@ -81,18 +71,21 @@ func (t *taskRun) refuseDataLoss(ctx context.Context) error {
 	return err
 }
 
-// How long a container has to shut down before its root is replaced. An agent that is starting must not let its lease run out.
-const shutdownPatience, recoveryPatience = 90 * time.Second, 5 * time.Second
+// shutdownPatience is how long a container has to shut down before its root is replaced.
+const shutdownPatience = 90 * time.Second
 
-// shutDown asks the processes to end if the task replaces only the root: what they have not written to their volumes yet would be lost.
-// The caller kills whatever is left.
-func (r *Runner) shutDown(ctx context.Context, c cluster.Container, patience time.Duration) (warning string) {
-	if snap, _ := c.FindSnapshot(c.Task.Snapshot); c.Task.Rebuild == nil && !snap.RootOnly {
-		return ""
+// shutDown asks the processes to end, and kills whatever is left.
+func (t *taskRun) shutDown(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
-	if _, st, pid, err := r.boxes.Running(c.CTID); err == nil && st == libcontainer.Running {
-		c.StopTimeout = patience
-		warning, _ = r.boxes.AskToHalt(context.WithoutCancel(ctx), c, pid)
+	t.Progress("shutting it down", 0, 0)
+	if _, st, pid, err := t.boxes.Running(t.c.CTID); err == nil && st == libcontainer.Running {
+		c := t.c
+		c.StopTimeout = shutdownPatience
+		warning, _ := t.boxes.AskToHalt(context.WithoutCancel(ctx), c, pid)
+		t.warn(strings.Replace(warning, "give a longer --stop-timeout", "next time stop it first, with a longer --stop-timeout", 1))
 	}
-	return warning
+	defer t.copies.Lock(t.c.CTID)()
+	return t.clean(t.c.CTID)
 }

@@ -51,6 +51,9 @@ type opener func(read func(capture.Source) error) error
 func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
 	c := t.c
 	set, err := t.stageFiles(ctx, open)
+	if err == nil && c.ReplacesOnlyRoot() && c.Task.Rebuild == nil { // a rebuild has done that before it saved the root
+		err = t.shutDown(ctx)
+	}
 	if err == nil {
 		err = errors.Join(ctx.Err(), t.copies.Claim(ctx, c))
 	}
@@ -62,7 +65,6 @@ func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
 		return errors.Join(err, sys.RemoveIfThere(t.journalPath(c.CTID)))
 	}
 	t.Progress("replacing its files", 0, 0)
-	t.warn(t.shutDown(ctx, c, shutdownPatience))
 	switch err = t.swapVolumes(context.WithoutCancel(ctx), c, t.result); {
 	case err == nil:
 		return nil
@@ -222,6 +224,27 @@ func (r *Runner) swapVolumes(ctx context.Context, c cluster.Container, result cl
 	}
 	r.meters.ForgetDisk(c.CTID)
 	r.copies.Limit(c)
-	r.removeSwapDirs(c)
+	if c.Spec.AllShared() { // the old volumes are pruned when the masters know the result: see UndoSwap
+		r.removeScratch(r.scratchDir(c.CTID, c.Task.ID))
+	} else {
+		r.removeSwapDirs(c)
+	}
 	return sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
+}
+
+// UndoSwap precedes a takeover from shared storage. It puts the former volumes back if the dead node has replaced some, and the masters
+// have recorded that as cancelled. The container has not run since.
+func (r *Runner) UndoSwap(ctx context.Context, c cluster.Container) error {
+	if !c.SwapAbandoned() || !c.Spec.AllShared() {
+		return nil
+	}
+	defer r.copies.Lock(c.CTID)()
+	set, err := r.swapSet(c)
+	if err != nil || !set.Begun() {
+		return err
+	}
+	if err := r.copies.Claim(ctx, c); err != nil {
+		return err
+	}
+	return set.Undo()
 }

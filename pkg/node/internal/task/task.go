@@ -215,9 +215,6 @@ func (r *Runner) FinishSwaps(ctx context.Context) error {
 		if !sys.Exists(r.copies.RootDir(j.Swap.CTID)) && !sys.Exists(r.scratchDir(j.Swap.CTID, j.ID)) {
 			continue
 		}
-		if set, err := r.swapSet(*j.Swap); err == nil && set.Untouched() {
-			r.shutDown(ctx, *j.Swap, recoveryPatience)
-		}
 		if err := r.swapVolumes(ctx, *j.Swap, j.Result); err != nil {
 			return fmt.Errorf("finish restoring a snapshot of %s: %w", j.Swap.CTID, err) // its only files may be in the scratch space
 		}

@@ -47,7 +47,7 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	if failover.Leaving(c) {
 		return out // another node is about to start it
 	}
-	if m == nil && resumeRebuild(&out.c, owner) {
+	if m == nil && resumeSwap(&out.c, owner) {
 		return out
 	}
 	if rebooted(c, owner) {

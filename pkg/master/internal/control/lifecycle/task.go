@@ -1,7 +1,6 @@
 package lifecycle
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -21,32 +20,25 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 	switch reported := r.TaskOf(*c); {
 	case reported.Result != nil && r.BootID == owner.BootID:
 		closeTask(c, owner, *reported.Result, now)
-		if cp, _ := r.Find(c.CTID); t.Rebuild != nil && c.Task.Error != "" && c.Want == cluster.WantRunning && cp.State == cluster.CopyStopped && !rebooted(*c, owner) {
-			_ = c.Move(cluster.ContainerStopped, "") // the rebuild has shut it down before it failed
+		if cp, _ := r.Find(c.CTID); c.ReplacesOnlyRoot() && c.Task.Error != "" && c.Want == cluster.WantRunning && cp.State == cluster.CopyStopped && !rebooted(*c, owner) {
+			_ = c.Move(cluster.ContainerStopped, "") // the task has shut it down before it failed
 			record.OrderStart(c, owner)
 		}
 	case owner.State == cluster.NodeOffline && !waits:
 		closeTask(c, owner, cluster.TaskResult{Error: "its node " + c.Node + " went offline", Diagnostic: cluster.Diagnose(cluster.CodeNodeOffline, cluster.NodeRef(c.Node))}, now)
-		if t.Rebuild != nil { // it may have exchanged the roots: see resumeRebuild
-			c.Unlisted = cluster.TaskRange{After: cmp.Or(c.Unlisted.After, t.ID-1), Before: max(c.Unlisted.Before, t.ID+1)}
-		}
 	default:
 		return t.Stops()
 	}
 	return true
 }
 
-// resumeRebuild opens a rebuild again that was cancelled while its node was offline, so that the node tells what became of it. If the roots
-// were exchanged, the former one is only in its snapshot, which is kept as an unlisted one until then.
-func resumeRebuild(c *cluster.Container, owner cluster.Node) bool {
-	t := &c.Task
-	if t.Open || t.Rebuild == nil || t.Diagnostic != cluster.Diagnose(cluster.CodeNodeOffline, cluster.NodeRef(c.Node)) ||
-		!owner.State.Reporting() || c.State == cluster.ContainerDestroying {
+// resumeSwap opens a task again that is in doubt, so that the node tells what became of it. Until then nothing else is concluded of c.
+func resumeSwap(c *cluster.Container, owner cluster.Node) bool {
+	if !c.SwapInDoubt() {
 		return false
 	}
-	t.Open, t.Cancel, t.TaskResult, t.Ended = true, true, cluster.TaskResult{}, time.Time{}
-	if c.Unlisted == (cluster.TaskRange{After: t.ID - 1, Before: t.ID + 1}) {
-		c.Unlisted = cluster.TaskRange{}
+	if t := &c.Task; owner.State.Reporting() {
+		t.Open, t.Cancel, t.TaskResult, t.Ended = true, true, cluster.TaskResult{}, time.Time{}
 	}
 	return true
 }

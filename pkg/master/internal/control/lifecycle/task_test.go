@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/recordtest"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // The container was running, and its node now reports it as stopped.
@@ -29,10 +32,12 @@ func TestObserveTask(t *testing.T) {
 		"an end during a backup is seen":   {task: cluster.Task{Kind: cluster.TaskBackup}, want: "open stopped/stopped gen 1"},
 		"a restore starts it again":        {task: restore, result: ok, want: "stopped/running gen 2"},
 		"a failed rebuild starts it again": {task: cluster.Task{Kind: cluster.TaskRestoreSnapshot, Rebuild: &cluster.Rebuild{}}, result: failed, want: "stopped/running gen 2"},
+		"and so does a failed undo":        {task: cluster.Task{Kind: cluster.TaskRestoreSnapshot, Snapshot: cluster.UndoSnapshot}, result: failed, want: "stopped/running gen 2"},
 		"a failed restore changes nothing": {task: restore, result: failed, want: "running/running gen 1"},
 	} {
 		now := time.Unix(1e9, 0)
 		c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, RunGen: 1, State: cluster.ContainerRunning, Want: cluster.WantRunning, BootID: "a", Spec: cluster.Spec{OnBoot: true}}
+		c.Snapshots = []cluster.Snapshot{{Name: cluster.UndoSnapshot, RootOnly: true}}
 		c.OpenTask(tc.task, now)
 		n := cluster.Node{Name: "n1", State: cluster.NodeOnline, BootID: "a"}
 		if tc.offline {
@@ -63,17 +68,26 @@ func TestRebuildThatWasCancelledTooLate(t *testing.T) {
 	c.OpenTask(cluster.Task{Kind: cluster.TaskRestoreSnapshot, Rebuild: &cluster.Rebuild{Template: "new"}, Cancel: true}, now)
 	n := cluster.Node{Name: "n1", State: cluster.NodeOffline, BootID: "a"}
 	for range 2 {
-		if c = observe(c, n, nil, nil, now).c; c.Task.Open || c.Unlisted.After >= c.Task.ID || c.Unlisted.Before <= c.Task.ID {
+		if c = observe(c, n, nil, nil, now).c; c.Task.Open || !c.SwapInDoubt() {
 			t.Fatalf("the container is locked, or the former root may be pruned: %+v", c)
 		}
 	}
-	n.State = cluster.NodeOnline
 	r := &session.Report{BootID: n.BootID, Tasks: map[string]session.TaskReport{"101": {ID: c.Task.ID, Result: &cluster.TaskResult{}}}}
 	r.Copies = []session.CopyReport{{CTID: "101", Epoch: 1, State: cluster.CopyStopped, RunGen: 1}}
+	if c = observe(c, n, nil, r.Index(), now).c; c.Want != cluster.WantRunning { // its report precedes its record
+		t.Fatalf("the task's shutdown counts as an exit: %+v", c)
+	}
+	n.State, n.Info.Tasks = cluster.NodeOnline, true
+	recordtest.State(t, func(tx *store.Tx) {
+		tx.Nodes().Put(n)
+		if err := record.Unlocked(tx, c); err == nil {
+			t.Error("another task or a migration may take the place of this one")
+		}
+	})
 	for range 2 {
 		c = observe(c, n, nil, r.Index(), now).c
 	}
-	if _, ok := c.FindSnapshot(cluster.UndoSnapshot); !ok || c.Task.Open || c.Spec.Template != "new" || c.Unlisted != (cluster.TaskRange{}) || c.RunGen != 2 {
+	if _, ok := c.FindSnapshot(cluster.UndoSnapshot); !ok || c.Task.Open || c.Spec.Template != "new" || c.RunGen != 2 {
 		t.Errorf("its node has exchanged the roots, and the record is %+v", c)
 	}
 }

@@ -60,7 +60,7 @@ func (p Planner) homeOf(st *store.State, c cluster.Container) (Storage, bool) {
 func (p Planner) goneFromStorage(st *store.State, c cluster.Container) bool {
 	home, read := p.homeOf(st, c)
 	d, there := home.Find(c.CTID)
-	return read && (!there || d.Epoch != 0 && c.Spec.Storage != "" && !d.HasRoot)
+	return read && (!there || d.Epoch != 0 && c.Spec.Storage != "" && !d.HasRoot && !c.SwapInDoubt())
 }
 
 // onStorage lists c's files on shared storage, first those that its record names.
@@ -104,6 +104,7 @@ func (p Planner) recorded(st *store.State, c cluster.Container, arriving bool) t
 	switch lost := (cluster.HeldReplica{Volumes: d.Volumes}).Lacks(c.Spec); {
 	case p.goneFromStorage(st, c):
 		cp.Age, cp.Problem = -1, "the storage does not have its files"
+	case c.SwapInDoubt(): // the new owner puts back what is out of its place
 	case read && arriving && d.Epoch < record.OpenMigration(st.Migrations(), c).Epoch:
 		cp.Age, cp.Problem = -1, "its migration has not put its files there; those in "+d.Path+" are older"
 	case d.Container != nil && (c.Adopt || c.Untraced || len(lost) > 0):
