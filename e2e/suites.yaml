@@ -949,6 +949,15 @@ suites:
     args: [-vm]
     needs: [vm-zfs]
     guards: [pkg/node/internal/storage, internal/durable, internal/fstree, pkg/migrate/rootsync, pkg/migrate/fswatch, cmd/vznode/internal/hostcheck]
+  - name: vm-zfs-data
+    groups: [vm]
+    minutes: 6
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestZFSData]
+    args: [-vm]
+    needs: [vm-zfs]
+    guards: [pkg/node/internal/storage, internal/fstree, pkg/node/internal/carry/files/unlinked.go]
   - name: vm-packages
     groups: [vm]
     minutes: 17

@@ -56,6 +56,7 @@ func (z *zfsLab) prepare(t *testing.T) {
 	write(t, counter+"/bin/count", countScript, 0o755)
 	write(t, counter+"/etc/inittab", "::respawn:"+countServer+"\n", 0o644)
 	run(t, "cp", "-a", counter, root+"/root")
+	run(t, "gcc", "-static", "-o", counter+"/bin/zfsguest", "testdata/zfsguest.c")
 	seed := randomtree.Seed()
 	t.Log("seed", seed)
 	z.tree = randomtree.Grow(t, rand.New(rand.NewPCG(seed, 0)), root+"/root")
@@ -126,6 +127,8 @@ func (z *zfsLab) foldedNames(t *testing.T) {
 			if _, err := try(z.ctl, "migrate", g.ctid, "--to", h.name); err == nil || !strings.Contains(err.Error(), "as one file") {
 				t.Errorf("its files are %q after a migration with the error %v", g.sh(t, "cd /; echo ? caf*"), err)
 			}
+			refused(t, "as one file", z.ctl, "migrate", g.ctid, "--dry-run")
+			equal(t, "verify finds it", z.verifyFinds("disk-unfit"), true)
 			refused(t, "as one file", z.ctl, "create", z.temporary(t, "102").ctid, "--on", h.name, "--ostemplate", "counter")
 			_, remedy, _ := strings.Cut(remedies[0], ": ")
 			h.sh(t, strings.Replace(remedy, "POOL/NAME", "tank/vz/private/new", 1)+"; cd /vz/private/new; "+create+` $'\377'; test $(ls | wc -l) = 5`)
@@ -248,7 +251,7 @@ func (z *zfsLab) busyFile(t *testing.T) {
 func (z *zfsLab) importFromLXC(t *testing.T) {
 	g := z.temporary(t, "140")
 	z.zfs.sh(t, `zfs create -o acltype=posix -o xattr=sa -o refquota=32M tank/subvol; cd /tank/subvol; cp -a /counter/. .
-		yes text | head -c 40M >text; ln text link; chown -hR 900000:900000 .; setfacl -m u:901000:r text; setfattr -n user.note -v kept text
+		yes text | head -c 40M >text; ln text link; chown -hR 900000:900000 .; setfacl -m u:901000:r text; setfattr -n user.note -v kept text; zfs set snapdir=visible tank/subvol
 		echo root:900000:65536 | tee /etc/subuid >/etc/subgid; mkdir /var/lib/lxc/web
 		printf 'lxc.%s\n' 'uts.name = web' 'rootfs.path = dir:/tank/subvol' 'idmap = u 0 900000 65536' 'idmap = g 0 900000 65536' 'mount.auto = proc sys' \
 			'apparmor.profile = unchanged' 'start.auto = 1' 'signal.halt = SIGUSR2' 'cgroup2.memory.max = 128M' \
@@ -260,6 +263,7 @@ func (z *zfsLab) importFromLXC(t *testing.T) {
 	wrapper := z.script("bin/ssh", ssh+" "+strings.Join(z.sshCommand()[1:], " "))
 	t.Log(run(t, "env", "PATH="+filepath.Dir(wrapper)+":"+os.Getenv("PATH"), z.ctl, "import", "--from", "ssh://root@"+z.zfs.ip+"/web", "--as", g.ctid, "--on", z.zfs.name, "--layout=dir"))
 	equal(t, "the original", z.zfs.sh(t, "lxc-info -s -H -n web"), "STOPPED")
+	g.sh(t, "test ! -e /.zfs")
 	c := g.connect(t)
 	defer c.Close()
 	g.move(t, fewRounds)

@@ -135,6 +135,7 @@ func (f File) NextData(offset, size int64) int64 {
 	if f.plainlyData(offset) {
 		return min(offset, size)
 	}
+	size = f.firstUnwritten(offset, size)
 	at, err := unix.Seek(f.FD, offset, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):

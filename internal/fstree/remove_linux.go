@@ -67,7 +67,7 @@ func Empty(root int) error {
 
 // unlink removes a name unless it is a directory.
 func unlink(dir int, name string) (isDir bool, err error) {
-	switch err := writable(dir, func() error { return unix.Unlinkat(dir, name, 0) }); err {
+	switch err := remove(dir, name, 0); err {
 	case unix.EISDIR:
 		return true, nil
 	case unix.EBUSY:
@@ -78,7 +78,17 @@ func unlink(dir int, name string) (isDir bool, err error) {
 }
 
 func removeDir(dir int, name string) error {
-	return writable(dir, func() error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) })
+	return remove(dir, name, unix.AT_REMOVEDIR)
+}
+
+func remove(dir int, name string, flags int) error {
+	err := writable(dir, func() error { return unix.Unlinkat(dir, name, flags) })
+	for _, protected := range []string{".", name} {
+		if (err == unix.EPERM || err == unix.EACCES) && allowRemoval(dir, protected) {
+			err = unix.Unlinkat(dir, name, flags)
+		}
+	}
+	return err
 }
 
 // writable calls change, and again after it has made a read-only btrfs subvolume writable. Its top directory is always changed first.

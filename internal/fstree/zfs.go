@@ -2,7 +2,9 @@ package fstree
 
 import (
 	"bytes"
+	"cmp"
 	"sync"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,4 +24,84 @@ func (f File) plainlyData(offset int64) bool {
 	var sample [512]byte
 	n, err := unix.Pread(f.FD, sample[:], offset)
 	return err == nil && !bytes.Equal(sample[:n], make([]byte, n))
+}
+
+// zfsWriteRoom is the free space below which ZFS may fail to write a file's pages back.
+const zfsWriteRoom = 64 << 20
+
+// onZFS also tells whether the dataset is nearly full.
+func (f File) onZFS() (is, full bool) {
+	var fs unix.Statfs_t
+	if !zfsLoaded() || unix.Fstatfs(f.FD, &fs) != nil || fs.Type != ZFSMagic {
+		return false, false
+	}
+	return true, fs.Bavail*uint64(fs.Bsize) < zfsWriteRoom
+}
+
+// firstUnwritten returns an offset before which no page from the given one on waits for its writeback; size if none does. ZFS reports holes
+// by what is on its disks, and hides the failure of the writeback that it tries first. So such pages have to be found before it is asked.
+func (f File) firstUnwritten(offset, size int64) int64 {
+	if !zfsLoaded() || offset >= size {
+		return size
+	}
+	at, err := f.firstDirty(offset, size)
+	if err == nil {
+		return at
+	}
+	if _, full := f.onZFS(); full { // before Linux 6.5, or another user's file
+		return offset
+	}
+	return size
+}
+
+func (f File) firstDirty(offset, size int64) (int64, error) {
+	var err error
+	dirty := func(from, to int64) bool {
+		var st unix.Cachestat_t
+		err = cmp.Or(err, unix.Cachestat(uint(f.FD), &unix.CachestatRange{Off: uint64(from), Len: uint64(to - from)}, &st, 0))
+		return st.Dirty+st.Writeback > 0
+	}
+	if !dirty(offset, size) {
+		return size, err
+	}
+	page := int64(unix.Getpagesize())
+	first, end := offset/page, (size-1)/page+1
+	for end-first > 1 {
+		if middle := (first + end) / 2; dirty(first*page, middle*page) {
+			end = middle
+		} else {
+			first = middle
+		}
+	}
+	return max(offset, first*page), err
+}
+
+// Unwritable tells whether the file has changed pages for which its ZFS dataset may lack room. Other programs take those for holes.
+func (f File) Unwritable(size int64) bool {
+	_, full := f.onZFS()
+	return full && f.firstUnwritten(0, size) < size
+}
+
+// allowRemoval clears ZFS_NOUNLINK, with which a file's owner can keep even root from removing it or its entries. It reports whether that was set.
+func allowRemoval(dir int, name string) bool {
+	const getFlags, setFlags, noUnlink = 0x80088301, 0x40088302, 1 << 37
+	var st unix.Stat_t
+	if !zfsLoaded() || unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+		return false
+	}
+	f, err := OpenFile(dir, name, st.Mode)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var flags uint64
+	call := func(request uintptr) bool {
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(f.FD), request, uintptr(unsafe.Pointer(&flags)))
+		return errno == 0
+	}
+	if is, _ := f.onZFS(); !is || !call(getFlags) || flags&noUnlink == 0 {
+		return false
+	}
+	flags &^= noUnlink
+	return call(setFlags)
 }

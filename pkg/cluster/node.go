@@ -55,6 +55,8 @@ type NodeInfo struct {
 	Replicas bool `json:"replicas,omitempty"`
 	// Twins is empty if its agent or CRIU knows no stand-by restore. Since [Format6].
 	Twins TwinsPolicy `json:"twins,omitempty"`
+	// FoldsNames: its disk treats different names as one file, so it takes no containers. Since [Format6].
+	FoldsNames bool `json:"folds_names,omitempty"`
 }
 
 // TwinsPolicy says which pre-copies from a node are stand-by restores, unless [Migration.Twins] says.

@@ -115,6 +115,8 @@ func (m *Model) verdict(q *query, n int32) verdict {
 		v.why = string(node.State)
 	case node.Draining:
 		v.why = "draining"
+	case node.foldsNames:
+		v.why, v.permanent = "its disk treats different names as one file", true
 	case node.Cordoned:
 		v.why = "cordoned"
 	case q.refuse[n] != "":

@@ -53,7 +53,8 @@ type Node struct {
 	NoReplicas bool              // its agent keeps no replicas, although its format has them
 	DiskFree   uint64            // bytes that are really free where it keeps roots; 0: not known
 
-	limit cluster.Resources // capacity with the CPU overcommit in it
+	limit      cluster.Resources // capacity with the CPU overcommit in it
+	foldsNames bool              // it counts as cordoned
 }
 
 func (n *Node) speed() float64 {
@@ -140,7 +141,7 @@ func NewSnapshot(nodes []cluster.Node, containers []cluster.Container, migration
 // NodeOf takes a node's record over. Its load comes with [Snapshot.Measure].
 func NodeOf(n cluster.Node) Node {
 	n.Info.Net.Host.Paths = n.Info.Paths
-	return Node{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Labels: n.Labels, Capacity: n.Info.Capacity, Features: n.Info.Features, Storage: n.Info.Storage,
+	return Node{Name: n.Name, State: n.State, Cordoned: n.Cordoned || n.Info.FoldsNames, foldsNames: n.Info.FoldsNames, Labels: n.Labels, Capacity: n.Info.Capacity, Features: n.Info.Features, Storage: n.Info.Storage,
 		Networks: n.Info.Net.Networks, Host: n.Info.Net.Host, NoTasks: !n.Info.Tasks, NoReplicas: !n.Info.Replicas && n.Info.Features.Format >= cluster.Format5,
 		Full: Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}
 }

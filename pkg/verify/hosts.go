@@ -113,6 +113,10 @@ func list(all []string) string {
 
 func fullDisks(s *Snapshot, f found) {
 	for _, n := range s.Nodes {
+		if n.Info.FoldsNames {
+			f(cluster.Finding{Code: "disk-unfit", Object: "node " + n.Name, Text: "its disk treats different names as one file, so it takes no containers",
+				Do: "put its /vz/private on another file system; 'vznode check' on that host says how"})
+		}
 		if n.Live != nil && n.Live.Host.Load.Disk >= fullDisk {
 			f(cluster.Finding{Code: "disk-full", Object: "node " + n.Name, Text: fmt.Sprintf("its disk for containers is %d %% full", n.Live.Host.Load.Disk),
 				Do: fmt.Sprintf("'vzctl-cluster node cordon %s' keeps new containers away; then move some ('vzctl-cluster migrate') or free space", n.Name)})

@@ -71,6 +71,7 @@ func TestChecks(t *testing.T) {
 		}, "master-silent master m2"},
 		{"alarm", func(s *Snapshot) { s.Masters[2].State.Alarms = []string{"the disk is slow"} }, "master-alarm master m3"},
 		{"a dead node", offline, "container-down container 101 (web),node-offline node n1"},
+		{"unfit disk", func(s *Snapshot) { s.Nodes[1].Info.FoldsNames = true }, "disk-unfit node n2"},
 		{"full disk", func(s *Snapshot) { s.Nodes[1].Live.Host.Load.Disk = 95 }, "disk-full node n2"},
 		{"read-only root", func(s *Snapshot) {
 			s.Counters = map[string]*cluster.Counters{s.Containers[0].CTID: {RootReadOnly: true}}

@@ -54,7 +54,7 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 				"err", err)
 		}
 	}
-	info.Storage = r.copies.Storage.Reachable()
+	info.Storage, info.FoldsNames = r.copies.Storage.Reachable(), storage.CheckNames(r.copies.PrivateDir()) != nil
 	if info.Capacity.CPUMilli == 0 {
 		info.Capacity.CPUMilli = uint64(runtime.NumCPU()) * 1000
 	}
@@ -80,7 +80,7 @@ func (r *Runtime) SetAgentsFormat(format int) { r.boxes.SetAgentsFormat(format) 
 
 // Degraded tells whether a result of [Runtime.Info] lacks something that a later probe may find.
 func (r *Runtime) Degraded(info cluster.NodeInfo) bool {
-	return info.Features.NotLive != "" || len(info.Storage) < len(r.cfg.Storage)
+	return info.Features.NotLive != "" || info.FoldsNames || len(info.Storage) < len(r.cfg.Storage)
 }
 
 // cpuFlags are those of the first processor, sorted.

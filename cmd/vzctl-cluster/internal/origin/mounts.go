@@ -123,6 +123,9 @@ func (o *Original) excluded(t *tree, mounts []mount) (tests []string) {
 	for _, dir := range virtual {
 		exclude(dir, "/*")
 	}
+	if t.kind == "zfs" && t.root == "/" { // the dataset's snapshots, with snapdir=visible
+		exclude(path.Join(t.point, ".zfs"), "")
+	}
 	for _, dir := range o.Container.Foreign {
 		if slices.ContainsFunc(o.mounted, func(m mount) bool { return m.point == dir }) { // else the files there are the guest's
 			exclude(dir, "")

@@ -24,7 +24,7 @@ var zfsProperties = []struct {
 	status Status
 	harm   string
 }{
-	{"acltype", []string{"posix", "posixacl"}, false, Warn, "directories lose their ACLs, and one that has some cannot move here"},
+	{"acltype", []string{"posix", "posixacl"}, false, Warn, "directories lose their ACLs, one that has some cannot move here, and a running image that has some gets no backup or snapshot"},
 	{"xattr", []string{"sa", "on", "dir"}, false, Warn, "directories lose their capabilities and attributes, and one that has some cannot move here"},
 	{"devices", []string{"on"}, false, Warn, "device nodes in directories cannot be opened, such as a chroot's /dev/null"},
 	{"exec", []string{"on"}, false, Fail, "no program in a directory runs"},
@@ -34,14 +34,11 @@ var zfsProperties = []struct {
 	{"casesensitivity", []string{"sensitive", "mixed"}, true, Fail, "names that differ in case are one file, so the node takes no containers"},
 	{"normalization", []string{"none"}, true, Fail, "two spellings of an accent are one file, so the node takes no containers"},
 	{"utf8only", []string{"off"}, true, Warn, "a container with a file name that is not UTF-8 cannot be stored as a directory, or backed up while it runs"},
+	{"longname", []string{"off", ""}, false, Warn, "a guest can make names of more than 255 bytes, which fail its backups and moves"}, // since OpenZFS 2.3
 }
 
 // datasets checks the ZFS datasets of the agent's records and of the roots. There may be none.
 func datasets(ctx context.Context, dataDir string) (results []Result) {
-	names := []string{"referenced", "usedbyrefreservation"}
-	for _, p := range zfsProperties {
-		names = append(names, p.name)
-	}
 	dataDir, _ = filepath.Abs(dataDir) // zfs would take a relative path for a dataset's name
 	var checked unix.Fsid
 	for i, dir := range []string{dataDir, filepath.Join(dataDir, "private")} {
@@ -50,7 +47,7 @@ func datasets(ctx context.Context, dataDir string) (results []Result) {
 			continue
 		}
 		checked = st.Fsid
-		out, err := exec.CommandContext(ctx, "zfs", "get", "-Hp", "-o", "name,property,value", strings.Join(names, ","), dir).CombinedOutput()
+		out, err := exec.CommandContext(ctx, "zfs", "get", "-Hp", "-o", "name,property,value", "all", dir).CombinedOutput()
 		if err != nil {
 			return append(results, warn(fmt.Sprintf("the properties of %s are not known: zfs get: %v %s", dir, err, bytes.TrimSpace(out)), "apt install zfsutils-linux, and run this as root"))
 		}
@@ -69,7 +66,7 @@ func dataset(listing string, records bool) (results []Result) {
 	}
 	for _, p := range zfsProperties {
 		value, listed := values[p.name]
-		if !listed {
+		if !listed && !slices.Contains(p.good, "") {
 			return []Result{warn(fmt.Sprintf("zfs get does not list %s: %q", p.name, listing), "compare the dataset with the manual's page on storage")}
 		}
 		if slices.Contains(p.good, value) {

@@ -31,6 +31,7 @@ func TestDatasetProperties(t *testing.T) {
 		{"casesensitivity=insensitive", Fail, "zfs create"},
 		{"normalization=formD", Fail, "zfs create"},
 		{"usedbyrefreservation=0", Warn, "zfs set refreservation=7G"},
+		{"longname=on", Warn, "longname=off"},
 		{"utf8only=on", Warn, "zfs create"},
 	} {
 		got := dataset(listing(healthy+" "+tc.change), true)

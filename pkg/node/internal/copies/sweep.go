@@ -74,7 +74,13 @@ func (s *Store) SweepRecords(keep map[string]bool, took func(cluster.CopyName) b
 
 // Sweep removes what counts as no copy, and mounts all images. [Store.SweepRecords] comes first.
 func (s *Store) Sweep(ctx context.Context) error {
-	err := errors.Join(sys.Sweep(s.RetiredBase(), s.Storage.Remove, nil), s.Storage.Sweep(), sys.Sweep(s.formerBase(), s.Storage.Remove, nil))
+	if err := errors.Join(sys.Sweep(s.RetiredBase(), s.Storage.Remove, nil), sys.Sweep(s.formerBase(), s.Storage.Remove, nil)); err != nil {
+		s.log.Error("files that are no longer needed cannot be removed", "err", err) // a guest has made them, and must not keep the agent from starting
+	}
+	if err := s.Storage.BufferImages(); err != nil {
+		s.log.Error("images keep direct I/O, which can lose writes on this file system; migrate their containers", "err", err)
+	}
+	err := s.Storage.Sweep()
 	for _, path := range append(s.entries(), entries(s.StagingBase(), "*/root", "*/volumes/*")...) {
 		if _, err := s.Storage.Of(path).Mount(ctx, path); err != nil { // it fails again at its next use
 			s.log.Error("an image cannot be mounted", "root", path, "err", err)

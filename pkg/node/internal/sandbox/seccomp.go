@@ -51,6 +51,7 @@ func seccompFilter(fullSandbox bool) *configs.Seccomp {
 	}
 	// EXT4_IOC_MOVE_EXT and XFS_IOC_SWAPEXT exchange the blocks of two files without an event or a time stamp, so no copy would follow.
 	denyIoctls(unix.EPERM, 0xc000660f, 0xc000586d)
+	denyIoctls(unix.EPERM, 0x40088302) // ZFS_IOC_SETDOSFLAGS can keep the host from removing a file, and no copy has those flags
 	if fullSandbox {
 		return f
 	}

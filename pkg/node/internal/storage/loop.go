@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -36,8 +37,10 @@ func attachLoop(file string, want int) (loop *os.File, shared bool, err error) {
 		return nil, false, err
 	}
 	defer control.Close()
-	// Direct I/O keeps the host from caching every block a second time. The kernel drops the flag where it cannot follow it.
-	config := unix.LoopConfig{Fd: uint32(image.Fd()), Size: 4096, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO}}
+	config := unix.LoopConfig{Fd: uint32(image.Fd()), Size: 4096, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR}}
+	if !sumsData(file) { // direct I/O keeps the host from caching every block a second time; the kernel drops the flag where it cannot follow it
+		config.Info.Flags |= unix.LO_FLAGS_DIRECT_IO
+	}
 	for try := 0; try < 3 && want != 0 && loopFree(want); try++ { // it may be removed, or let go of another file, just now
 		if _, err := addLoop(control, want); err != nil && err != unix.EEXIST {
 			break
@@ -64,6 +67,34 @@ func attachLoop(file string, want int) (loop *os.File, shared bool, err error) {
 		time.Sleep(time.Duration(try) * time.Millisecond)
 	}
 	return nil, false, fmt.Errorf("attach a loop device: %w", err)
+}
+
+// sumsData tells whether a file's system has checksums of its data. An image there must not have direct I/O: its own file system changes pages
+// while they are being written, so ZFS fails those writes, and btrfs before Linux 6.15 stores wrong sums.
+func sumsData(file string) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(file, &fs) != nil || fs.Type == fstree.ZFSMagic || fs.Type == unix.BTRFS_SUPER_MAGIC
+}
+
+// BufferImages turns off the direct I/O that an earlier release has given to mounted images, where it harms them.
+func (s *Store) BufferImages() (err error) {
+	if !sumsData(s.images.base) {
+		return nil
+	}
+	devices, _ := filepath.Glob("/sys/block/loop*")
+	for _, dir := range devices {
+		direct, _ := os.ReadFile(dir + "/loop/dio")
+		backing, _ := os.ReadFile(dir + "/loop/backing_file")
+		name := filepath.Base(strings.TrimSpace(string(backing)))
+		var st unix.Stat_t
+		if string(direct) != "1\n" || unix.Stat(filepath.Join(s.images.base, name), &st) != nil {
+			continue
+		}
+		if loop := findLoop(name, &st); loop != nil {
+			err = errors.Join(err, os.NewSyscallError(loop.Name(), unix.IoctlSetInt(int(loop.Fd()), unix.LOOP_SET_DIRECT_IO, 0)), loop.Close())
+		}
+	}
+	return err
 }
 
 // addLoop makes the device n, or with -1 the first that does not exist.

@@ -193,3 +193,14 @@ func TestRootsShareATemplate(t *testing.T) {
 		})
 	}
 }
+
+func TestImagesOnBtrfsHaveNoDirectIO(t *testing.T) {
+	s, root := newRoot(t, mounted(t, "mkfs.btrfs"), cluster.Disk{Layout: cluster.LayoutImage, Bytes: 64 << 20})
+	file, _, err := s.images.locate(root)
+	must(t, err)
+	device := "$(losetup -nO NAME -j " + file + ")"
+	buffered := "test $(losetup -nO DIO " + device + ") = 0"
+	sh(t, "/", buffered+"; losetup --direct-io=on "+device)
+	must(t, s.BufferImages())
+	sh(t, "/", buffered)
+}

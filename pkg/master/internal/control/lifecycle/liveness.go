@@ -106,7 +106,7 @@ func storable(r *session.Report, format int) *session.Report {
 		return r
 	}
 	older := *r
-	older.Info.Features.CPUID, older.Info.Twins, older.Info.Net.Host.NoDNS = nil, "", nil
+	older.Info.Features.CPUID, older.Info.Twins, older.Info.Net.Host.NoDNS, older.Info.FoldsNames = nil, "", nil, false
 	if older.Info.Paths, older.Inventory.Lacks = nil, nil; format == cluster.Format5 {
 		return &older
 	}

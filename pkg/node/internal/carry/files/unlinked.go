@@ -35,11 +35,34 @@ type inode struct{ device, number uint64 }
 func (*Unlinked) Name() string { return "unlinked" }
 
 type unlinkedFile struct {
-	holder *carry.Process
-	name   string
-	stat   unix.Stat_t
-	fs     unix.Statfs_t
-	stale  bool // its server has forgotten it
+	holder     *carry.Process
+	name       string
+	stat       unix.Stat_t
+	fs         unix.Statfs_t
+	stale      bool   // its server has forgotten it
+	bytes      uint64 // of data
+	unwritable bool
+}
+
+// measure finds its data. ZFS counts only the blocks that compression has left, and those that it has written.
+func (f *unlinkedFile) measure(procPath string) {
+	const small = 16 << 20 // not worth the commit of the pool that a look at its holes may cost
+	if f.bytes = uint64(f.stat.Blocks) * 512; f.fs.Type != fstree.ZFSMagic || f.stat.Nlink > 0 || f.stat.Mode&unix.S_IFMT != unix.S_IFREG {
+		return
+	}
+	f.bytes = uint64(f.stat.Size)
+	fd, err := unix.Open(procPath, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	file := fstree.File{FD: fd}
+	defer file.Close()
+	if f.unwritable = file.Unwritable(f.stat.Size); f.stat.Size > small {
+		f.bytes = 0
+		for _, x := range file.Extents(f.stat.Size) {
+			f.bytes += uint64(x.Length)
+		}
+	}
 }
 
 // size is how many bytes it adds to the images.
@@ -47,7 +70,7 @@ func (f unlinkedFile) size() uint64 {
 	if f.stat.Nlink > 0 {
 		return 0
 	}
-	return uint64(f.stat.Blocks) * 512
+	return f.bytes
 }
 
 func (f unlinkedFile) isDevice() bool {
@@ -76,6 +99,7 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 			return
 		}
 		if id := (inode{f.stat.Dev, f.stat.Ino}); !seen[id] && f.fs.Type != unix.PROC_SUPER_MAGIC && (deleted || f.fs.Type == unix.NFS_SUPER_MAGIC) {
+			f.measure(procPath)
 			seen[id], all, total = true, append(all, f), total+f.size()
 		}
 	}
@@ -124,6 +148,8 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			block(f, "which its server no longer has")
 		case f.fs.Type == unix.NFS_SUPER_MAGIC:
 			block(f, "which NFS removes as soon as this host closes it")
+		case f.unwritable:
+			block(f, "whose changes its full ZFS dataset may not take, so CRIU would miss them")
 		case f.size() > math.MaxUint32:
 			block(f, "which is larger than CRIU's limit of 4 GiB")
 		case f.stat.Nlink == 0 && f.isDevice() && !g.Container.Spec.Privileged:
@@ -138,7 +164,7 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		case !g.Supported(u):
 			block(f, "which the target's agent is too old to reopen")
 		case u.otherName(g, f.name, f.stat) == "":
-			block(f, "whose remaining name is not in the same mount")
+			block(f, "whose remaining name is not in the same mount, or has too long a path")
 		}
 	}
 	mounts, merr := deletedMounts(g)
