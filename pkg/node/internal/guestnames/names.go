@@ -63,9 +63,16 @@ type names struct {
 	Nameserver []string `json:"nameserver,omitempty"`
 	Search     []string `json:"search,omitempty"`
 	// These are no parameters, so they leave the guest's own lines alone. Older agents ignore them.
-	NetworkServers []string `json:"network_servers,omitempty"`
-	NetworkSearch  []string `json:"network_search,omitempty"`
-	NodeServers    []string `json:"node_servers,omitempty"` // of the node that has written them
+	NodeServers []string `json:"node_servers,omitempty"` // of the node that has written them
+	ofNetworks  `json:"-"`
+}
+
+// networksFile holds [ofNetworks], if there are any. In [namesFile] an older agent would drop them, and they would pass for the guest's own.
+const networksFile = "etc/vzcluster-networks.json"
+
+type ofNetworks struct {
+	NetworkServers []string `json:"nameserver,omitempty"`
+	NetworkSearch  []string `json:"search,omitempty"`
 }
 
 func (n names) servers() []string {
@@ -125,6 +132,8 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 	var old names
 	if text, _ := readRooted(root, namesFile); json.Unmarshal([]byte(text), &old) != nil {
 		old = w.namesOf(before)
+	} else if text, _ := readRooted(root, networksFile); json.Unmarshal([]byte(text), &old.ofNetworks) != nil {
+		old.ofNetworks = ofNetworks{}
 	}
 	n, files := w.namesOf(c), map[string]string{}
 	if n.Hostname != old.Hostname {
@@ -142,7 +151,8 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 	if n.sameServers(old) && old.NodeServers != nil {
 		n.NodeServers = old.NodeServers // their lines stay
 	}
-	if given || notLink != nil && (!n.sameServers(old) || !n.sameSearch(old)) {
+	changed := !n.sameServers(old) || !n.sameSearch(old)
+	if given || changed && notLink != nil {
 		text, err := readRooted(root, "etc/resolv.conf")
 		if err != nil {
 			return err
@@ -153,7 +163,7 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 		}
 		files["etc/resolv.conf"] = w.editResolver(text, known, n)
 	}
-	if len(files) == 0 {
+	if len(files) == 0 && !changed {
 		return nil
 	}
 	return writeNameFiles(root, c.IDBase, n, files)
@@ -168,32 +178,53 @@ func writeNameFiles(root *os.Root, owner uint32, n names, files map[string]strin
 			return fmt.Errorf("write /%s: %w", name, err)
 		}
 	}
-	raw, err := json.Marshal(n)
-	if err != nil {
+	store := func(name string, v any) error {
+		raw, err := json.Marshal(v)
+		if err != nil {
+			return err
+		}
+		return replaceRooted(root, name, string(raw)+"\n", owner)
+	}
+	if err := store(namesFile, n); err != nil {
 		return err
 	}
-	return replaceRooted(root, namesFile, string(raw)+"\n", owner)
+	if n.NetworkServers != nil {
+		return store(networksFile, n.ofNetworks)
+	}
+	if err := root.Remove(networksFile); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // editHosts replaces the lines for the old addresses and name. Aliases that were added to them stay with an address that stays.
 func editHosts(text string, old, n names) string {
-	own := strings.Fields(hostNames(old.Hostname) + " " + hostNames(n.Hostname))
-	aliases := map[string]string{}
+	own, addresses := setOf(strings.Fields(hostNames(old.Hostname)+" "+hostNames(n.Hostname))), setOf(old.Addresses, n.Addresses)
+	aliases := map[string][]string{}
 	text = keepLines(text, func(fields []string) bool {
-		if len(fields) < 2 || !slices.Contains(own, fields[1]) || !slices.Contains(old.Addresses, fields[0]) && !slices.Contains(n.Addresses, fields[0]) {
+		if len(fields) < 2 || !own[fields[1]] || !addresses[fields[0]] {
 			return true
 		}
 		for _, alias := range fields[2:] {
-			if !slices.Contains(own, alias) {
-				aliases[fields[0]] += " " + alias
+			if !own[alias] {
+				aliases[fields[0]] = append(aliases[fields[0]], alias)
 			}
 		}
 		return false
 	})
 	for _, ip := range n.Addresses {
-		text += ip + " " + hostNames(n.Hostname) + aliases[ip] + "\n"
+		text += strings.Join(append([]string{ip, hostNames(n.Hostname)}, aliases[ip]...), " ") + "\n"
 	}
 	return text
+}
+
+// setOf keeps the work linear: the guest writes both its files and the record of them.
+func setOf(lists ...[]string) map[string]bool {
+	set := map[string]bool{}
+	for _, word := range slices.Concat(lists...) {
+		set[word] = true
+	}
+	return set
 }
 
 // editResolver replaces the name servers and the search domains of resolv.conf, each only if it differs from old.
@@ -201,6 +232,7 @@ func editHosts(text string, old, n names) string {
 func (w Writer) editResolver(text string, old *names, n names) string {
 	// replace takes out the lines with some keys, and returns the values that they are to have.
 	replace := func(keys, was, now []string, keepOwn bool) (values []string) {
+		ours := setOf(was, now)
 		text = keepLines(text, func(f []string) bool {
 			if len(f) == 0 || !slices.Contains(keys, f[0]) {
 				return true
@@ -208,7 +240,7 @@ func (w Writer) editResolver(text string, old *names, n names) string {
 			for _, v := range f[1:] {
 				if v[0] == '#' || v[0] == ';' {
 					break
-				} else if keepOwn && !slices.Contains(was, v) && !slices.Contains(now, v) {
+				} else if keepOwn && !ours[v] {
 					values = append(values, v)
 				}
 			}
@@ -221,8 +253,8 @@ func (w Writer) editResolver(text string, old *names, n names) string {
 		was.NodeServers = w.Nameservers
 	}
 	if old == nil || !n.sameServers(was) {
-		for _, s := range replace([]string{"nameserver"}, was.servers(), n.servers(), len(was.Nameserver)+len(n.Nameserver) == 0) {
-			text += "nameserver " + s + "\n"
+		if all := replace([]string{"nameserver"}, was.servers(), n.servers(), len(was.Nameserver)+len(n.Nameserver) == 0); len(all) > 0 {
+			text += "nameserver " + strings.Join(all, "\nnameserver ") + "\n"
 		}
 	}
 	if old == nil || !n.sameSearch(was) {

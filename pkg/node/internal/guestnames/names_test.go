@@ -3,9 +3,11 @@ package guestnames
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -104,6 +106,7 @@ func TestNetworksLeaveTheGuestsOwnServers(t *testing.T) {
 		t.Errorf("an older agent reads %v", released)
 	}
 
+	must(os.WriteFile(filepath.Join(root, namesFile), []byte(`{"hostname":"moved","addresses":["10.50.0.5"]}`), 0o644)) // as it writes the file
 	after("after it", second, "nameserver 10.0.0.99\nnameserver 10.0.0.2\nsearch corp.example\n")
 	after("in the network again", serving, joined)
 	c.Spec.Net.Nameserver = []string{"10.50.0.1"}
@@ -113,5 +116,21 @@ func TestNetworksLeaveTheGuestsOwnServers(t *testing.T) {
 	must(errors.Join(second.Update(root, c, c), os.Remove(file), os.Symlink("../run/systemd/resolve/stub-resolv.conf", file), serving.Update(root, c, c)))
 	if _, err := os.Readlink(file); err != nil {
 		t.Errorf("the guest's link is gone: %v", err)
+	}
+	must(errors.Join(os.Remove(file), os.WriteFile(file, []byte("nameserver 10.50.0.1\n"), 0o644))) // as for a link that leads nowhere
+	after("after the link", second, "nameserver 10.0.0.2\n")
+}
+
+// With quadratic work this takes hours.
+func TestLongLists(t *testing.T) {
+	var recorded, own []string
+	for i := range 400_000 {
+		recorded, own = append(recorded, fmt.Sprint("a", i)), append(own, fmt.Sprint("b", i))
+	}
+	old, words := names{Hostname: "old", Addresses: append(recorded, "::1"), ofNetworks: ofNetworks{recorded, recorded}}, strings.Join(own, " ")
+	resolver := Writer{}.editResolver("nameserver "+words+"\nsearch "+words, &old, names{})
+	hosts := editHosts("::1 old "+words+"\n"+strings.Repeat("::2 old\n", len(own)), old, names{Hostname: "new", Addresses: []string{"::1"}})
+	if strings.Count(resolver, " b") != 2*len(own) || !strings.HasSuffix(hosts, "::1 new "+words+"\n") {
+		t.Error("the guest's own words are gone")
 	}
 }
