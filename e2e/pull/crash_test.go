@@ -68,12 +68,15 @@ func testCrashes(p publisher) {
 func testCancelled(p publisher) {
 	p.run(0, "pulled", "template", "pull", p.push("tools/cut:later", reporterImage("later")))
 	old := p.push("tools/cut:earlier", reporterImage("earlier"))
-	hold := func(name string, point failpoint.Point, args ...string) {
+	holdAt := func(name string, point failpoint.Point, args ...string) {
 		trap := must(failpoint.Dir(must(p.c.Lab.RunPath("n1", "failpoints"))).Arm(point, p.record(name).CTID, 1, failpoint.Hold))
-		p.run(0, "", append([]string{"rebuild", name, "--detach"}, args...)...)
+		p.run(0, "", append(args, "--detach")...)
 		ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
 		defer cancel()
 		harness.Check(p, trap.Wait(ctx))
+	}
+	hold := func(name string, point failpoint.Point, args ...string) {
+		holdAt(name, point, append([]string{"rebuild", name}, args...)...)
 	}
 	runs := func(name, release, note string) {
 		p.Helper()
@@ -89,13 +92,22 @@ func testCancelled(p publisher) {
 		p.run(0, "", "exec", name, "printf kept >/note; sync")
 		hold(name, point, "--image", "cut-later")
 	}
-	for _, name := range []string{"rebuilt", "undone"} {
+	for _, name := range []string{"rebuilt", "undone", "replicated"} {
 		p.run(0, "runs", "create", name, "--image", old, dataVolume, "--on", "n1", "--start")
 		p.run(0, "", "exec", name, "printf kept >/note; sync")
 	}
 	hold("rebuilt", failpoint.HostLive.After(), "--image", "cut-later")
 	p.run(0, "rebuilt", "rebuild", "undone", "--image", "cut-later")
 	hold("undone", failpoint.HostRetire.Before(), "--undo")
+	p.run(0, "", "set", "replicated", "--replica", "n2", "--replica-interval", "1s")
+	must(p.c.Replicated(p.Context(), "replicated", time.Minute))
+	hold("replicated", failpoint.HostLive.After(), "--image", "cut-later")
+
+	// Its memory is discarded after the exchange, which the returning host must not try.
+	p.run(0, "runs", "create", "asleep", "--image", old, "--storage", lab.SharedStorageName, dataVolume+",storage="+lab.SharedStorageName, "--on", "n1", "--start")
+	p.run(0, "", "snapshot", "create", "asleep", "first")
+	p.run(0, "", "suspend", "asleep")
+	holdAt("asleep", failpoint.HostLive.After(), "snapshot", "restore", "asleep", "first", "--yes")
 
 	check(p.c.Lab.Poweroff("n1"))
 	p.await("n1 is offline", func() error {
@@ -105,12 +117,15 @@ func testCancelled(p publisher) {
 		}
 		return nil
 	})
-	for _, name := range []string{"rebuilt", "undone", "before", "between", "after"} {
+	for _, name := range []string{"rebuilt", "undone", "replicated", "asleep", "before", "between", "after"} {
 		p.run(0, "", "cancel", name)
 	}
-	for name := range shared {
+	p.run(4, "may have restored that snapshot", "snapshot", "delete", "undone", cluster.UndoSnapshot, "--yes")
+	for _, name := range []string{"before", "between", "after", "replicated", "asleep"} {
 		p.await("the failover of "+name, func() error { return p.command("failover", name, "--host-is-off", "--yes").Run() })
-		runs(name, "earlier", "kept")
+		if name != "asleep" {
+			runs(name, "earlier", "kept")
+		}
 	}
 
 	check(p.c.Lab.Start("n1"))
@@ -118,6 +133,12 @@ func testCancelled(p publisher) {
 	runs("rebuilt", "later", "")
 	p.run(0, "", "rebuild", "rebuilt", "--undo")
 	runs("rebuilt", "earlier", "kept")
+	p.run(0, "", "stop", "replicated")
+	p.await("the way back", func() error { return p.command("failover", "replicated", "--from", "kept", "--yes").Run() })
+	p.await("its start", func() error { return p.command("start", "replicated").Run() })
+	runs("replicated", "later", "")
+	p.run(0, "", "rebuild", "replicated", "--undo")
+	runs("replicated", "earlier", "kept")
 	for name := range shared { // n1 has a journal by which it has rebuilt them
 		p.run(0, "", "migrate", name, "--to", "n1", "--mode", "restart")
 		runs(name, "earlier", "kept")

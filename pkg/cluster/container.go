@@ -154,6 +154,8 @@ type Container struct {
 	BackupFailure BackupFailure `json:"backup_failure,omitzero"`
 	// LastRestore is its latest restore from a repository, once another task has followed it: often a backup that was due. Store format 5.
 	LastRestore *Task `json:"last_restore,omitempty"`
+	// Displaced is the task in doubt that a recovery from a backup has followed. It is the latest again if that fails. Since [Format6].
+	Displaced *Task `json:"displaced,omitempty"`
 
 	// Omitted says which attributes its files did not get when it was made, since its storage cannot hold them. Store format 5.
 	Omitted string `json:"omitted,omitempty"`

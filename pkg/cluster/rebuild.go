@@ -5,6 +5,9 @@ import "slices"
 // UndoSnapshot names the snapshot in which a rebuild keeps the former root. The next rebuild replaces it.
 const UndoSnapshot = "before-rebuild"
 
+// flagUndo is among the [Requirements.Parameters] of a container whose new owner has to put its former root back.
+const flagUndo = "undo of a cancelled rebuild"
+
 // Origin is the template that a root was made from. Store format 6.
 type Origin struct {
 	Template string `json:"template"`

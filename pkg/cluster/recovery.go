@@ -44,7 +44,9 @@ func (c Container) Recovering() bool { return c.Task.Open && c.Task.Lost.Node !=
 
 // BeginRecovery gives c to a node that makes it with the import t. That is a new beginning, and no edge of its states.
 func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
-	t.Lost = LostHome{Node: c.Node, State: c.State}
+	if t.Lost = (LostHome{Node: c.Node, State: c.State}); c.SwapInDoubt() || c.SwapAbandoned() {
+		c.Displaced = new(c.Task)
+	}
 	c.OpenTask(t, now)
 	c.Node, c.State, c.Reason, c.Diagnostic, c.Missing, c.Untraced = to, ContainerCreating, "", Diagnostic{}, false, false
 	c.Epoch++
@@ -52,11 +54,19 @@ func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
 
 // AbandonRecovery returns c to its lost node. What the other node has made of it has never run, and is of an earlier epoch from now on.
 func (c *Container) AbandonRecovery(why string, now time.Time) {
-	c.CloseTask(TaskResult{Error: why}, now)
+	c.FailRecovery(TaskResult{Error: why}, now)
+}
+
+// FailRecovery is [Container.AbandonRecovery] with the result that a node has reported.
+func (c *Container) FailRecovery(r TaskResult, now time.Time) {
+	c.CloseTask(r, now)
 	c.Node, c.State, c.Adopt = c.Task.Lost.Node, c.Task.Lost.State, c.Task.Lost.Adopt
 	if lost := c.Task.Lost; lost.Storage != "" {
 		c.Spec, c.SpecGen = c.Spec.OnStorage(lost.Storage), c.SpecGen+1
 		c.Spec.HA = lost.HA
+	}
+	if c.Displaced != nil {
+		c.LastRestore, c.Task, c.Displaced = new(c.Task), *c.Displaced, nil
 	}
 	c.Epoch++
 }

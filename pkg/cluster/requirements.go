@@ -27,6 +27,9 @@ type Requirements struct {
 func (c Container) Requirements() Requirements {
 	r := c.Spec.Requirements()
 	r.Paths = c.HostPaths()
+	if (c.SwapInDoubt() || c.SwapAbandoned()) && c.ReplacesOnlyRoot() && c.Spec.AllShared() {
+		r.Parameters = append(r.Parameters, flagUndo)
+	}
 	r.Tasks = len(c.SnapshotFiles()) > 0 || c.Task.Open && c.State == ContainerCreating
 	return r
 }
@@ -76,7 +79,7 @@ func (r Requirements) UnmetBy(n NodeInfo) string {
 
 func (r Requirements) unsupportedBy(f Features) string {
 	for _, flag := range r.Parameters {
-		if flag == FlagDHCP && f.Format >= Format5 || flag == flagIDRanges && f.Format >= Format6 {
+		if flag == FlagDHCP && f.Format >= Format5 || (flag == flagIDRanges || flag == flagUndo) && f.Format >= Format6 {
 			continue
 		}
 		// Agents before Format4 report no format. A flag that this release does not know is newer than every agent that it knows.

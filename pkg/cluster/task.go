@@ -197,7 +197,8 @@ func (c Container) SwapInDoubt() bool {
 	return t.Kind == TaskRestoreSnapshot && !t.Open && t.Diagnostic.Code == CodeNodeOffline && t.Diagnostic.Object == NodeRef(c.Node) && c.State != ContainerDestroying
 }
 
-// SwapAbandoned tells whether a failover has ended [Container.SwapInDoubt]. On shared storage the new owner puts the former files back.
+// SwapAbandoned tells whether a failover has ended [Container.SwapInDoubt], and the new owner has not reported its copy yet. On shared storage
+// that puts the former files back first, so no other task may take this one's place.
 func (c Container) SwapAbandoned() bool {
 	return c.Task.Kind == TaskRestoreSnapshot && c.Task.Diagnostic.Code == CodeTakenOver
 }

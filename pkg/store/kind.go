@@ -181,9 +181,11 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	c.Backups.Exclude, c.Task.Exclude = c.Backups.Exclude.Clone(), c.Task.Exclude.Clone()
 	c.Directories = slices.Clone(c.Directories)
 	c.Task.Ports = c.Task.Ports.Clone()
-	if c.LastRestore = cloneValue(c.LastRestore); c.LastRestore != nil {
-		c.LastRestore.Exclude, c.LastRestore.Volume = c.LastRestore.Exclude.Clone(), cloneValue(c.LastRestore.Volume)
-		c.LastRestore.Ports, c.LastRestore.Rebuild = c.LastRestore.Ports.Clone(), c.LastRestore.Rebuild.Clone()
+	c.LastRestore, c.Displaced = cloneValue(c.LastRestore), cloneValue(c.Displaced)
+	for _, t := range []*cluster.Task{c.LastRestore, c.Displaced} {
+		if t != nil {
+			t.Exclude, t.Volume, t.Ports, t.Rebuild = t.Exclude.Clone(), cloneValue(t.Volume), t.Ports.Clone(), t.Rebuild.Clone()
+		}
 	}
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()

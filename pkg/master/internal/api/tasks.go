@@ -96,6 +96,9 @@ func (s *Server) RestoreContainerSnapshot(ctx context.Context, r *vzpb.Container
 func (s *Server) DeleteContainerSnapshot(ctx context.Context, r *vzpb.ContainerSnapshotRequest) (*vzpb.ContainerResponse, error) {
 	return s.change(ctx, "DeleteContainerSnapshot", r, r.Name, false, func(_ *store.Tx, c *cluster.Container) error {
 		snap, err := findSnapshot(*c, r.Snapshot)
+		if err == nil && c.SwapInDoubt() && snap.Name == c.Task.Snapshot {
+			err = rpcerr.RefuseForNow("container %s: its node %s may have restored that snapshot before it went offline; wait for the node, or for a failover", record.Label(*c), c.Node)
+		}
 		c.Snapshots = slices.DeleteFunc(slices.Clone(c.Snapshots), func(o cluster.Snapshot) bool { return o.ID == snap.ID })
 		return err
 	})

@@ -37,6 +37,8 @@ func CanOpenTask(st *store.State, migrations Getter[cluster.Migration], c cluste
 	switch {
 	case n.State != cluster.NodeOnline:
 		return rpcerr.RefuseForNow("container %s: its node %s is %s; retry when the node is online", Label(c), c.Node, n.State)
+	case c.SwapAbandoned():
+		return rpcerr.RefuseForNow("container %s: its node %s has not taken it over yet; try again", Label(c), c.Node)
 	case !n.Info.Tasks:
 		return rpcerr.Refuse("container %s: the agent of its node %s is too old for a %s; upgrade it", Label(c), c.Node, kind)
 	}

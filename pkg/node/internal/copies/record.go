@@ -178,6 +178,11 @@ func CheckIDs(c cluster.Container) error {
 // NoteSnapshots stores c's snapshots and latest task in its record, so that restored masters learn of them. A list that is out of date changes nothing.
 func (s *Store) NoteSnapshots(c cluster.Container) error {
 	defer s.Lock(c.CTID)()
+	return s.NoteTask(c)
+}
+
+// NoteTask is [Store.NoteSnapshots] for a caller that has the lock. A new root's template goes with the task that has made it.
+func (s *Store) NoteTask(c cluster.Container) error {
 	rec, ok, err := s.Held(c.CTID)
 	was := &rec.Spec
 	if !ok || c.Task.ID < was.Task.ID {
@@ -185,6 +190,9 @@ func (s *Store) NoteSnapshots(c cluster.Container) error {
 	}
 	if c.Task.ID == was.Task.ID && !was.Task.Open && len(c.SnapshotFiles()) >= len(was.SnapshotFiles()) { // between tasks the list only shrinks
 		return nil
+	}
+	if c.Task.Kind == cluster.TaskRestoreSnapshot {
+		was.Spec.Template, was.Digest = c.Spec.Template, c.Digest
 	}
 	was.Task, was.Snapshots, was.Suspended, was.LastBackup = c.Task, c.Snapshots, c.Suspended, c.LastBackup
 	return WriteRecord(s.ConfPath(c.CTID), rec)

@@ -201,21 +201,24 @@ func (r *Runner) clean(ctid string) error {
 func (r *Runner) swapVolumes(ctx context.Context, c cluster.Container, result cluster.TaskResult) error {
 	defer r.copies.Lock(c.CTID)()
 	set, err := r.swapSet(c)
+	if err == nil && !set.Done() {
+		err = r.clean(c.CTID)
+	}
 	if err != nil {
 		return err
 	}
-	if !set.Done() {
-		if err := r.clean(c.CTID); err != nil {
-			return err
-		}
-		if err := r.copies.Claim(ctx, c); errors.As(err, new(*volume.OwnedError)) { // the task was cancelled while this host was away
-			return sys.RemoveIfThere(r.journalPath(c.CTID))
-		} else if err != nil {
-			return err
-		}
-		if err := set.Do(ctx); err != nil {
-			return err
-		}
+	if err := r.copies.Claim(ctx, c); errors.As(err, new(*volume.OwnedError)) { // the task was cancelled while this host was away
+		return sys.RemoveIfThere(r.journalPath(c.CTID))
+	} else if err != nil && !set.Done() {
+		return err
+	}
+	if err := set.Do(ctx); err != nil {
+		return err
+	}
+	done := c
+	done.CloseTask(result, c.Task.Began)
+	if err := r.copies.NoteTask(done); err != nil { // the masters may never hear of the result, and take this record for the files'
+		r.log.Warn("the copy's record does not show that its files were replaced", "ctid", c.CTID, "err", err)
 	}
 	if c.IsSuspended() && r.hasSnapshotFile(c, cluster.MemoryFile(c.Suspended.ID)) { // those processes belong to the old files
 		if err := r.consume(ctx, c); err != nil {

@@ -34,6 +34,9 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	if m != nil && !m.Phase.Decided() {
 		return out // the verdict comes first: until then nobody may give the container another epoch or order
 	}
+	if m == nil && resumeSwap(&out.c, owner) {
+		return out
+	}
 	if r != nil && r.BootID == owner.BootID && !c.Task.Open && !rebooted(c, owner) && observeMissing(&out.c, r) {
 		return out
 	}
@@ -46,9 +49,6 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	}
 	if failover.Leaving(c) {
 		return out // another node is about to start it
-	}
-	if m == nil && resumeSwap(&out.c, owner) {
-		return out
 	}
 	if rebooted(c, owner) {
 		coldStart(&out.c, owner)
@@ -67,6 +67,9 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	}
 	if !there || cp.Epoch < c.Epoch && c.Keeps(c.Node, cp.Epoch) {
 		return out
+	}
+	if c.SwapAbandoned() && cp.Epoch == c.Epoch && (cp.State == cluster.CopyStopped || cp.State == cluster.CopyRunning) {
+		out.c.Task.Diagnostic = cluster.Diagnose(cluster.CodeCancelled, cluster.ContainerRef(c.CTID))
 	}
 	out.wake = observeCopy(&out.c, cp, now)
 	out.exit = c.Want == cluster.WantRunning && out.c.Want == cluster.WantStopped && out.c.State == cluster.ContainerStopped

@@ -1,7 +1,6 @@
 package lifecycle
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
@@ -15,8 +14,7 @@ import (
 // endRecovery closes the import that was to bring a lost node's container to the node to. A success is a failover to older files.
 func endRecovery(c *cluster.Container, to cluster.Node, result cluster.TaskResult, now time.Time) {
 	if result.Error != "" {
-		c.AbandonRecovery(result.Error, now)
-		c.Task.Diagnostic = cmp.Or(result.Diagnostic, c.Task.Diagnostic)
+		c.FailRecovery(cluster.TaskResult{Error: result.Error, Diagnostic: result.Diagnostic}, now)
 		return
 	}
 	c.CloseTask(result, now)
@@ -41,7 +39,7 @@ func endRecovery(c *cluster.Container, to cluster.Node, result cluster.TaskResul
 	if c.Spec.Storage == "" {
 		c.Snapshots = nil
 	}
-	c.Suspended, c.LastBackup = cluster.Snapshot{}, c.Task.Source
+	c.Suspended, c.LastBackup, c.Displaced = cluster.Snapshot{}, c.Task.Source, nil
 	c.Failover.Data = "its backup of " + c.Task.Source.Taken.UTC().Format(time.RFC3339)
 	c.Reason += " with " + c.Failover.Data
 }

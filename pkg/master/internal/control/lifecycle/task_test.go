@@ -2,10 +2,12 @@ package lifecycle
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failover"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/recordtest"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -89,5 +91,32 @@ func TestRebuildThatWasCancelledTooLate(t *testing.T) {
 	}
 	if _, ok := c.FindSnapshot(cluster.UndoSnapshot); !ok || c.Task.Open || c.Spec.Template != "new" || c.RunGen != 2 {
 		t.Errorf("its node has exchanged the roots, and the record is %+v", c)
+	}
+}
+
+func TestCancelledRebuildOutlastsOtherTasks(t *testing.T) {
+	now, n2 := time.Unix(1e9, 0), cluster.Node{Name: "n2", State: cluster.NodeOnline, BootID: "b", Info: cluster.NodeInfo{Tasks: true}}
+	c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, State: cluster.ContainerStopped, Want: cluster.WantStopped, Spec: cluster.Spec{Storage: "nfs"}}
+	c.OpenTask(cluster.Task{Kind: cluster.TaskRestoreSnapshot, Rebuild: &cluster.Rebuild{Template: "new"}, Cancel: true}, now)
+	c = observe(c, cluster.Node{Name: "n1", State: cluster.NodeOffline}, nil, nil, now).c
+
+	c.BeginRecovery("n2", cluster.Task{Kind: cluster.TaskImport, Source: cluster.BackupRef{ID: "b"}}, now)
+	if endRecovery(&c, n2, cluster.TaskResult{Error: "no"}, now); !c.SwapInDoubt() || c.LastRestore.Error != "no" {
+		t.Errorf("after a failed recovery: %+v", c)
+	}
+	old := n2.Info
+	if old.Features.Format = cluster.Format5; !strings.Contains(c.Requirements().UnmetBy(old), "cancelled rebuild") {
+		t.Error("an agent that cannot put its root back may take it over")
+	}
+
+	failover.Give(&c, n2, now)
+	st := recordtest.State(t, func(tx *store.Tx) { tx.Nodes().Put(n2) })
+	snapshot := func() error { return record.CanOpenTask(st, st.Migrations(), c, n2, cluster.TaskSnapshot) }
+	if err := snapshot(); err == nil || !strings.Contains(err.Error(), "taken it over") {
+		t.Errorf("a snapshot before the takeover: %v", err)
+	}
+	r := &session.Report{BootID: n2.BootID, Copies: []session.CopyReport{{CTID: "101", Epoch: c.Epoch, State: cluster.CopyStopped, RunGen: c.RunGen}}}
+	if c = observe(c, n2, nil, r.Index(), now).c; snapshot() != nil {
+		t.Errorf("a snapshot after it: %v", snapshot())
 	}
 }

@@ -82,6 +82,8 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 	c.BeginRecovery(to.Name, record.RestoreTask(cluster.TaskImport, b), p.Now.UTC())
 	if st.FormatInForce() >= cluster.Format6 {
 		c.Task.Lost = lost
+	} else {
+		c.Displaced = nil
 	}
 	return err
 }
