@@ -18,6 +18,9 @@ func TestZFSData(t *testing.T) {
 	passes(t, "a guest cannot keep its files from being removed", z.protectedFiles)
 	passes(t, "a deleted file counts without its compression", z.compressedGhost)
 	passes(t, "mapped pages that a full dataset does not take are moved", z.unwrittenPages)
+	passes(t, "a look at deleted files breaks no lease, and counts no holes", z.deletedFiles)
+	passes(t, "a replica follows renames between a guest's projects", z.projects)
+	passes(t, "nothing is copied to a storage or a disk that folds names", z.foldedCopies)
 }
 
 func (z *zfsLab) changingPages(t *testing.T) {
@@ -81,4 +84,50 @@ func (z *zfsLab) unwrittenPages(t *testing.T) {
 	equal(t, "the hole before them", g.sh(t, "echo $(($(du -k /mapped | cut -f1) <= 4200))"), "1")
 	h.sh(t, "zfs set refquota=4G tank/vz/private")
 	eventually(t, "the migration ends", migrate.exited)
+}
+
+func (z *zfsLab) deletedFiles(t *testing.T) {
+	g := z.start(t, "106", "counter", z.zfs)
+	g.sh(t, "for i in $(seq 24); do echo | dd of=/sparse$i bs=1M seek=15; setsid sleep 9999 </sparse$i >/dev/null 2>&1 & done; sleep 3; rm /sparse*")
+	g.do(t, "check")
+	g.background(t, "exec zfsguest lease /leased")
+	g.awaitFile(t, "/dev/shm/leased")
+	refused(t, "lease", z.ctl, "check", g.ctid)
+	g.sh(t, "pidof zfsguest")
+}
+
+// projects has the guest's first root become its replica.
+func (z *zfsLab) projects(t *testing.T) {
+	g := z.start(t, "107", "counter", z.zfs)
+	g.sh(t, "mkdir /a /b /c; for d in a b c; do zfsguest project /$d; done; mkdir /a/dir; head -c 300k /dev/urandom >/a/moved; echo linked >/a/linked; md5sum </a/moved >/sum")
+	g.do(t, "set", "--replica", z.ext4.name, "--replica-interval=10s")
+	g.replicated(t)
+	g.move(t, fewRounds)
+	g.replicated(t)
+	g.sh(t, "mv /a/moved /a/dir /b; ln /a/linked /c")
+	g.move(t, fewRounds)
+	equal(t, "its files", g.sh(t, "md5sum </b/moved | cmp - /sum; echo /b/* $(stat -c %h /c/linked)"), "/b/dir /b/moved 2")
+}
+
+// foldedCopies has an image, which keeps its names on any dataset.
+func (z *zfsLab) foldedCopies(t *testing.T) {
+	h := z.zfs
+	h.sh(t, "zfs create -o casesensitivity=insensitive tank/folding; vznode init-storage /tank/folding")
+	h.addFlags(t, "--shared-storage folding=/tank/folding")
+	g := z.start(t, "108", "counter", z.ext4)
+	g.sh(t, "touch /a /A")
+	refused(t, "as one file", z.ctl, "migrate", g.ctid, "--to", h.name, "--storage", "folding")
+	equal(t, "vznode check names it", strings.Contains(h.sh(t, "(vznode check || :) | grep 'storage folding'"), "as one file"), true)
+
+	image := z.start(t, "109", "counter", h, "--layout=image")
+	image.sh(t, "touch /a /A")
+	image.do(t, "stop", "--fast")
+	h.sh(t, `systemctl stop vznode; umount /vz/private/.images/*/; zfs create -o casesensitivity=insensitive tank/roots; cp -a /vz/private/. /tank/roots
+		zfs destroy tank/vz/private; zfs set mountpoint=/vz/private tank/roots`)
+	h.restartAgent(t)
+	refused(t, "as one file", z.ctl, "set", image.ctid, "--layout=dir")
+	image.do(t, "start")
+	refused(t, "as one file", z.ctl, "backup", image.ctid, "--output", z.path("disks", "folded.backup"))
+	refused(t, "as one file", z.ctl, "snapshot", "create", image.ctid, "folded")
+	equal(t, "its files", image.sh(t, "echo /?"), "/A /a")
 }

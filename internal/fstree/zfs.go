@@ -26,8 +26,10 @@ func (f File) plainlyData(offset int64) bool {
 	return err == nil && !bytes.Equal(sample[:n], make([]byte, n))
 }
 
-// zfsWriteRoom is the free space below which ZFS may fail to write a file's pages back.
-const zfsWriteRoom = 64 << 20
+// FullZFS tells whether a file system is a dataset with so little room that it may fail to write a file's pages back.
+func FullZFS(fs *unix.Statfs_t) bool {
+	return fs.Type == ZFSMagic && fs.Bavail*uint64(fs.Bsize) < 64<<20
+}
 
 // onZFS also tells whether the dataset is nearly full.
 func (f File) onZFS() (is, full bool) {
@@ -35,7 +37,7 @@ func (f File) onZFS() (is, full bool) {
 	if !zfsLoaded() || unix.Fstatfs(f.FD, &fs) != nil || fs.Type != ZFSMagic {
 		return false, false
 	}
-	return true, fs.Bavail*uint64(fs.Bsize) < zfsWriteRoom
+	return true, FullZFS(&fs)
 }
 
 // firstUnwritten returns an offset before which no page from the given one on waits for its writeback; size if none does. ZFS reports holes
@@ -104,4 +106,24 @@ func allowRemoval(dir int, name string) bool {
 	}
 	flags &^= noUnlink
 	return call(setFlags)
+}
+
+// IntoDir calls a rename or a link into a directory. On ZFS a guest can give that a project which admits no other's files; the copies of
+// its files have no projects, so that restriction is lifted.
+func IntoDir(dir int, do func() error) error {
+	const inherit = 0x20000000 // FS_PROJINHERIT_FL
+	err := do()
+	if err != unix.EXDEV || !zfsLoaded() {
+		return err
+	}
+	f, failed := OpenFile(dir, ".", unix.S_IFDIR)
+	if failed != nil {
+		return err
+	}
+	defer f.Close()
+	flags, failed := unix.IoctlGetUint32(f.FD, unix.FS_IOC_GETFLAGS)
+	if is, _ := f.onZFS(); !is || failed != nil || flags&inherit == 0 || unix.IoctlSetPointerInt(f.FD, unix.FS_IOC_SETFLAGS, int(flags&^inherit)) != nil {
+		return err
+	}
+	return do()
 }

@@ -1,7 +1,9 @@
 /* Programs of a guest that have met faults of ZFS. Each takes a file's name. */
+#define _GNU_SOURCE
 #include <err.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -76,6 +78,24 @@ static void protect(int fd)
 	puts(ioctl(fd, _IOW(0x83, 2, uint64_t), &flags) ? strerror(errno) : "set");
 }
 
+/* Holds a write lease on a deleted file, and dies if that is broken. */
+static void lease(int fd, const char *name)
+{
+	if (ftruncate(fd, SIZE) || unlink(name) || fcntl(fd, F_SETLEASE, F_WRLCK))
+		err(1, "lease");
+	create("/dev/shm/leased");
+	pause();
+}
+
+/* Gives a directory a project of its own, which its files inherit. */
+static void project(int fd)
+{
+	struct fsxattr attributes = {.fsx_xflags = FS_XFLAG_PROJINHERIT, .fsx_projid = getpid()};
+
+	if (ioctl(fd, FS_IOC_FSSETXATTR, &attributes))
+		err(1, "project");
+}
+
 int main(int argc, char **argv)
 {
 	int fd = argc == 3 ? open(argv[2], O_RDWR | O_CREAT, 0644) : -1;
@@ -83,13 +103,17 @@ int main(int argc, char **argv)
 	if (fd < 0 && errno == EISDIR)
 		fd = open(argv[2], O_RDONLY);
 	if (fd < 0)
-		err(2, "usage: overwrite|store|hold|protect FILE");
+		err(2, "usage: overwrite|store|hold|lease|project|protect FILE");
 	if (!strcmp(argv[1], "overwrite"))
 		overwrite(fd);
 	else if (!strcmp(argv[1], "store"))
 		store(fd);
 	else if (!strcmp(argv[1], "hold"))
 		hold(fd, argv[2]);
+	else if (!strcmp(argv[1], "lease"))
+		lease(fd, argv[2]);
+	else if (!strcmp(argv[1], "project"))
+		project(fd);
 	else
 		protect(fd);
 	return 0;

@@ -421,7 +421,9 @@ func (a *applier) linkTo(parent int, name string, to *fstree.Path) error {
 		return nil
 	}
 	defer a.r.hashes.renamed(want.Ino, statAt(from, to.Name()))
-	return a.make(parent, name, func() error { return unix.Linkat(from, to.Name(), parent, name, 0) })
+	return a.make(parent, name, func() error {
+		return fstree.IntoDir(parent, func() error { return unix.Linkat(from, to.Name(), parent, name, 0) })
+	})
 }
 
 // setMeta sets owner, mode and xattrs of an opened file. bare: it has no xattrs yet.

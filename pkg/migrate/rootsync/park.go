@@ -69,7 +69,7 @@ func renameToNew(fromDir int, from string, toDir int, to string) error {
 	if statAt(toDir, to)(new(unix.Stat_t)) == nil {
 		return unix.EEXIST
 	}
-	return unix.Renameat(fromDir, from, toDir, to)
+	return fstree.IntoDir(toDir, func() error { return unix.Renameat(fromDir, from, toDir, to) })
 }
 
 // close removes what nobody asked for. nil has nothing.

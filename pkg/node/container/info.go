@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
@@ -54,7 +55,7 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 				"err", err)
 		}
 	}
-	info.Storage, info.FoldsNames = r.copies.Storage.Reachable(), storage.CheckNames(r.copies.PrivateDir()) != nil
+	info.Storage, info.FoldsNames = r.copies.Storage.Reachable(), fstree.CheckFolding(r.copies.PrivateDir()) != nil
 	if info.Capacity.CPUMilli == 0 {
 		info.Capacity.CPUMilli = uint64(runtime.NumCPU()) * 1000
 	}

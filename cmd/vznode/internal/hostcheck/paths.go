@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/node/container"
 	"github.com/vzcluster/vzcluster/pkg/node/volume"
 )
@@ -45,6 +46,9 @@ func runDir(dir string) Result {
 func storage(cfg container.Config, name string) Result {
 	if err := volume.CheckMounted(cfg.Storage[name], cfg.StorageMarker(name)); err != nil {
 		return fail(err.Error(), "mount it; a running agent notices within a minute")
+	}
+	if err := fstree.CheckFolding(cfg.Storage[name]); err != nil {
+		return fail(err.Error(), "export another file system; on ZFS: "+zfsCreate)
 	}
 	return ok(cfg.Storage[name])
 }

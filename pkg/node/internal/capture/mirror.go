@@ -13,6 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
@@ -56,6 +59,12 @@ func NewMirror(from Files, to string, track func(Tree) (rootsync.Tracker, error)
 func (p *pair) open(from Tree, privileged bool, track func(Tree) (rootsync.Tracker, error)) error {
 	if err := os.MkdirAll(p.Dir, 0o700); err != nil {
 		return err
+	}
+	var source, target unix.Stat_t
+	if unix.Stat(from.Dir, &source) != nil || unix.Stat(p.Dir, &target) != nil || source.Dev != target.Dev { // else it has no names that collide here
+		if err := fstree.CheckFolding(p.Dir); err != nil {
+			return err
+		}
 	}
 	room, err := storage.CheckRoom(p.Dir, 1)
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 // CheckDisk refuses new files while the roots' own disk is not mounted, since mounting it would hide them. It notes a disk that is.
 // It also refuses a disk that cannot keep all names apart.
 func (s *Store) CheckDisk() error {
-	if err := storage.CheckNames(s.PrivateDir()); err != nil {
+	if err := fstree.CheckFolding(s.PrivateDir()); err != nil {
 		return fmt.Errorf("on node %s, %w", s.cfg.Node, err)
 	}
 	marker := filepath.Join(s.cfg.DataDir, "lib", "private-is-mounted")

@@ -72,6 +72,11 @@ func (v Volume) KeepsInodes() bool { return v.Layout == cluster.LayoutImage && v
 
 // Create makes the volume, empty, and returns its directory.
 func (v Volume) Create(ctx context.Context) (string, error) {
+	if v.Layout != cluster.LayoutImage || v.Shared() {
+		if err := fstree.CheckFolding(v.Home()); err != nil {
+			return "", err
+		}
+	}
 	if err := v.on(v.store.Driver(v.Layout)).Create(ctx, v.Path, v.Disk); err != nil {
 		return "", err
 	}

@@ -46,11 +46,13 @@ type unlinkedFile struct {
 
 // measure finds its data. ZFS counts only the blocks that compression has left, and those that it has written.
 func (f *unlinkedFile) measure(procPath string) {
-	const small = 16 << 20 // not worth the commit of the pool that a look at its holes may cost
+	const small = 1 << 20 // not worth the commit of the pool that a look at its holes may cost
 	if f.bytes = uint64(f.stat.Blocks) * 512; f.fs.Type != fstree.ZFSMagic || f.stat.Nlink > 0 || f.stat.Mode&unix.S_IFMT != unix.S_IFREG {
 		return
 	}
-	f.bytes = uint64(f.stat.Size)
+	if f.bytes = uint64(f.stat.Size); f.stat.Size <= small && !fstree.FullZFS(&f.fs) || leased(f.stat.Ino) {
+		return
+	}
 	fd, err := unix.Open(procPath, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return
@@ -71,6 +73,14 @@ func (f unlinkedFile) size() uint64 {
 		return 0
 	}
 	return f.bytes
+}
+
+// leased tells whether a file of that number may have a write lease, which opening it would break. Such a file is a blocker anyway.
+func leased(inode uint64) bool {
+	table, err := proc.ReadFile("/proc/locks")
+	return err != nil || slices.ContainsFunc(parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: ")), func(l lock) bool {
+		return l.Kind == "LEASE" && l.Mode != "READ" && strings.HasSuffix(l.file, fmt.Sprint(":", inode))
+	})
 }
 
 func (f unlinkedFile) isDevice() bool {
