@@ -139,6 +139,7 @@ func testCancelled(p publisher) {
 	runs("replicated", "later", "")
 	p.run(0, "", "rebuild", "replicated", "--undo")
 	runs("replicated", "earlier", "kept")
+	p.run(0, "", "drop-kept", "replicated", "--yes")
 	for name := range shared { // n1 has a journal by which it has rebuilt them
 		p.run(0, "", "migrate", name, "--to", "n1", "--mode", "restart")
 		runs(name, "earlier", "kept")
