@@ -228,12 +228,6 @@ func (z *zfsLab) busyFile(t *testing.T) {
 	g.background(t, "exec 3>>/busy; while echo $((i += 1)) >&3; do usleep 1000; done")
 	const lost = `tail -c +33554433 /busy | awk '$0 != NR {print NR; exit} END {if (!NR) print "all"}'`
 
-	// Up to OpenZFS 2.3.3 this is the default: such a file cannot be cloned.
-	z.zfs.sh(t, "echo 0 >/sys/module/zfs/parameters/zfs_bclone_wait_dirty")
-	run(t, z.ctl, "snapshot", "create", g.ctid, "busy")
-	run(t, z.ctl, "snapshot", "delete", g.ctid, "busy")
-	z.zfs.sh(t, "echo 1 >/sys/module/zfs/parameters/zfs_bclone_wait_dirty")
-
 	commits := func() int {
 		n, err := strconv.Atoi(z.zfs.sh(t, "awk 'END {print $1}' /proc/spl/kstat/zfs/tank/txgs"))
 		must(t, err)

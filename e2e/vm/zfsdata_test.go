@@ -15,6 +15,7 @@ func TestZFSData(t *testing.T) {
 	n1.restartAgent(t)
 
 	passes(t, "an image takes pages that change while they are written", z.changingPages)
+	passes(t, "copies lack what the guest has just freed", z.freedBlocks)
 	passes(t, "a guest cannot keep its files from being removed", z.protectedFiles)
 	passes(t, "a deleted file counts without its compression", z.compressedGhost)
 	passes(t, "mapped pages that a full dataset does not take are moved", z.unwrittenPages)
@@ -30,6 +31,18 @@ func (z *zfsLab) changingPages(t *testing.T) {
 	equal(t, "direct I/O as of an earlier release", z.zfs.sh(t, "losetup --direct-io=on "+device+"; echo $(losetup -nO DIO "+device+")"), "1")
 	z.zfs.restartAgent(t)
 	equal(t, "failed syncs after the upgrade", g.sh(t, "zfsguest overwrite /db"), "0")
+}
+
+func (z *zfsLab) freedBlocks(t *testing.T) {
+	const timeout = " >/sys/module/zfs/parameters/zfs_txg_timeout"
+	g := z.start(t, "110", "counter", z.zfs)
+	g.sh(t, "yes old | head -c 3145728 >/freed")
+	z.zfs.sh(t, "echo 3600"+timeout+"; sleep 6; zpool sync")
+	defer z.zfs.sh(t, "echo 5"+timeout+"; zpool sync")
+	g.sh(t, "truncate -s 0 /freed; truncate -s 3M /freed; sync")
+	run(t, z.ctl, "snapshot", "create", g.ctid, "freed")
+	run(t, z.ctl, "snapshot", "restore", g.ctid, "freed")
+	equal(t, "old bytes, and all", g.sh(t, `echo $(tr -d '\0' </freed | wc -c) $(wc -c </freed)`), "0 3145728")
 }
 
 func (z *zfsLab) protectedFiles(t *testing.T) {
@@ -122,7 +135,7 @@ func (z *zfsLab) foldedCopies(t *testing.T) {
 	image := z.start(t, "109", "counter", h, "--layout=image")
 	image.sh(t, "touch /a /A")
 	image.do(t, "stop", "--fast")
-	h.sh(t, `systemctl stop vznode; umount /vz/private/.images/*/; zfs create -o casesensitivity=insensitive tank/roots; cp -a /vz/private/. /tank/roots
+	h.sh(t, `systemctl stop vznode; umount $(findmnt -rno TARGET | grep /vz/private/.images/); zfs create -o casesensitivity=insensitive tank/roots; cp -a /vz/private/. /tank/roots
 		zfs destroy tank/vz/private; zfs set mountpoint=/vz/private tank/roots`)
 	h.restartAgent(t)
 	refused(t, "as one file", z.ctl, "set", image.ctid, "--layout=dir")

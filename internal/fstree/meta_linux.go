@@ -100,6 +100,8 @@ func (f File) setXattr(x Xattr) (err error) {
 		return nil
 	case err == unix.EOPNOTSUPP:
 		err = ErrUnsupported
+	case err == unix.EINVAL:
+		err = fmt.Errorf("this file system does not take its name or value; remove it, or use a node with another (%w)", err)
 	case err == unix.E2BIG, err == unix.ERANGE, err == unix.ENOSPC && f.diskHasRoom(): // ext4 has one block for all of a file's attributes
 		err = errors.New("the file's attributes are too large for this file system; remove some, or use a node with XFS")
 	}

@@ -254,7 +254,7 @@ var zeroBlock [64 << 10]byte
 
 // content shares the blocks of a file where the file system has reflinks, and else writes its extents.
 func (w *Writer) content(f File, e *Entry) error {
-	if from, ok := e.Data.(*fileData); e.Size == 0 || ok && unix.IoctlFileClone(f.FD, from.FD) == nil {
+	if from, ok := e.Data.(*fileData); e.Size == 0 || ok && Reflink(f.FD, from.FD) == nil {
 		return nil
 	}
 	if w.buf == nil {

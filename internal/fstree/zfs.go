@@ -3,7 +3,6 @@ package fstree
 import (
 	"bytes"
 	"cmp"
-	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -13,7 +12,15 @@ import (
 const ZFSMagic = 0x2fc12fc1
 
 // zfsLoaded is asked in place of a file's statfs, which can be a call to a server.
-var zfsLoaded = sync.OnceValue(func() bool { return unix.Access("/sys/module/zfs", unix.F_OK) == nil })
+func zfsLoaded() bool { return unix.Access("/sys/module/zfs", unix.F_OK) == nil }
+
+// Reflink makes a file share another's blocks. It refuses ZFS, whose clones have the blocks that were freed since the pool's last commit.
+func Reflink(to, from int) error {
+	if is, _ := (File{FD: to}).onZFS(); is {
+		return unix.EOPNOTSUPP
+	}
+	return unix.IoctlFileClone(to, from)
+}
 
 // plainlyData tells whether a read shows that an offset is not in a hole. It spares ZFS a SEEK_DATA, for which that commits the whole pool
 // if the file has changed, and holds the file's writers meanwhile.

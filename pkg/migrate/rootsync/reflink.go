@@ -23,7 +23,7 @@ func (s *Sender) Reflink(r *Receiver) bool {
 		fds[i] = fd
 	}
 	// The kernel says EXDEV before it minds a directory, so nothing has to be made in the sender's tree.
-	if unix.IoctlFileClone(fds[0], fds[1]) != nil || unix.IoctlFileClone(fds[0], s.root) != unix.EISDIR {
+	if fstree.Reflink(fds[0], fds[1]) != nil || fstree.Reflink(fds[0], s.root) != unix.EISDIR {
 		return false
 	}
 	s.lent = &lentFiles{fds: map[uint32]int{}}
@@ -101,16 +101,16 @@ func (a *applier) share(fd int, e *vzpb.TreeEntry) error {
 		}
 	}
 	err := cloneFile(fd, from)
-	if err != unix.EINVAL && err != unix.EOPNOTSUPP && err != unix.ETXTBSY && err != unix.EAGAIN { // ZFS may not share what it has yet to commit
+	if err != unix.EINVAL && err != unix.EOPNOTSUPP && err != unix.ETXTBSY {
 		return err
 	}
 	return a.copyFile(fd, fstree.File{FD: from}, int64(e.Size))
 }
 
 func cloneFile(to, from int) error {
-	err := unix.IoctlFileClone(to, from)
+	err := fstree.Reflink(to, from)
 	if err == unix.EINVAL && copyNoCOW(to, from) {
-		err = unix.IoctlFileClone(to, from)
+		err = fstree.Reflink(to, from)
 	}
 	return err
 }

@@ -29,5 +29,5 @@ func canReflink(dir string) bool {
 		defer unix.Close(fd)
 		fds[i] = fd
 	}
-	return unix.IoctlFileClone(fds[0], fds[1]) == nil
+	return fstree.Reflink(fds[0], fds[1]) == nil
 }

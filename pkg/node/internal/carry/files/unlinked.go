@@ -50,7 +50,7 @@ func (f *unlinkedFile) measure(procPath string) {
 	if f.bytes = uint64(f.stat.Blocks) * 512; f.fs.Type != fstree.ZFSMagic || f.stat.Nlink > 0 || f.stat.Mode&unix.S_IFMT != unix.S_IFREG {
 		return
 	}
-	if f.bytes = uint64(f.stat.Size); f.stat.Size <= small && !fstree.FullZFS(&f.fs) || leased(f.stat.Ino) {
+	if f.bytes = uint64(f.stat.Size); f.stat.Size <= small && !fstree.FullZFS(&f.fs) || leased(&f.stat) {
 		return
 	}
 	fd, err := unix.Open(procPath, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
@@ -59,12 +59,13 @@ func (f *unlinkedFile) measure(procPath string) {
 	}
 	file := fstree.File{FD: fd}
 	defer file.Close()
-	if f.unwritable = file.Unwritable(f.stat.Size); f.stat.Size > small {
+	if f.stat.Size > small {
 		f.bytes = 0
 		for _, x := range file.Extents(f.stat.Size) {
 			f.bytes += uint64(x.Length)
 		}
 	}
+	f.unwritable = file.Unwritable(f.stat.Size) // after the writeback that the look has caused
 }
 
 // size is how many bytes it adds to the images.
@@ -75,11 +76,12 @@ func (f unlinkedFile) size() uint64 {
 	return f.bytes
 }
 
-// leased tells whether a file of that number may have a write lease, which opening it would break. Such a file is a blocker anyway.
-func leased(inode uint64) bool {
+// leased tells whether a file may have a write lease, which opening it would break. Such a file is a blocker anyway.
+func leased(st *unix.Stat_t) bool {
+	file := fmt.Sprintf("%02x:%02x:%d", unix.Major(st.Dev), unix.Minor(st.Dev), st.Ino)
 	table, err := proc.ReadFile("/proc/locks")
 	return err != nil || slices.ContainsFunc(parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: ")), func(l lock) bool {
-		return l.Kind == "LEASE" && l.Mode != "READ" && strings.HasSuffix(l.file, fmt.Sprint(":", inode))
+		return l.Kind == "LEASE" && l.Mode != "READ" && l.file == file
 	})
 }
 
