@@ -21,3 +21,5 @@ func openFile(dir int, name string, mode uint32, mounts bool) (File, error) {
 // No attribute of macOS means anything in a container.
 func (File) listxattr([]byte) (int, error)        { return 0, nil }
 func (File) getxattr(string, []byte) (int, error) { return 0, errNoXattr }
+
+func (File) firstDirty(offset, _ int64) (int64, error) { return offset, unix.ENOSYS }
