@@ -942,7 +942,7 @@ suites:
     guards: [pkg/node/internal/storage]
   - name: vm-zfs
     groups: [vm]
-    minutes: 15
+    minutes: 12
     load: emulates
     packages: [./e2e/vm]
     tests: [TestZFS]
