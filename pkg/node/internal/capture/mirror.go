@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"

@@ -120,7 +120,7 @@ func readLockedFile(link string) (f lockedFile) {
 
 // guessHolders serves a kernel without BPF and BTF. /proc/locks does not tell the open file of a lock, so a descriptor's can hide a mapping's.
 func guessHolders(g *carry.Guest, processes []*carry.Process) (found []heldLock, _ error) {
-	all, err := hostLocks()
+	all, err := hostLocks("FLOCK", "OFDLCK")
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
@@ -148,14 +148,14 @@ func guessHolders(g *carry.Guest, processes []*carry.Process) (found []heldLock,
 	return found, err
 }
 
-// hostLocks lists those that belong to open files, each once. The kernel prints a page at a time, and repeats or skips a line if a lock changes
+// hostLocks lists those of some kinds, each once. The kernel prints a page at a time, and repeats or skips a line if a lock changes
 // in between, so a longer table is read several times.
-func hostLocks() (all []lock, _ error) {
+func hostLocks(kinds ...string) (all []lock, _ error) {
 	seen := map[lock]bool{}
 	for range 3 {
 		table, err := proc.ReadFile("/proc/locks")
 		for _, l := range parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: ")) {
-			if !seen[l] && (l.Kind == "FLOCK" || l.Kind == "OFDLCK") {
+			if !seen[l] && slices.Contains(kinds, l.Kind) {
 				seen[l], all = true, append(all, l)
 			}
 		}

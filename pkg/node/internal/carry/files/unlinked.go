@@ -79,10 +79,8 @@ func (f unlinkedFile) size() uint64 {
 // leased tells whether a file may have a write lease, which opening it would break. Such a file is a blocker anyway.
 func leased(st *unix.Stat_t) bool {
 	file := fmt.Sprintf("%02x:%02x:%d", unix.Major(st.Dev), unix.Minor(st.Dev), st.Ino)
-	table, err := proc.ReadFile("/proc/locks")
-	return err != nil || slices.ContainsFunc(parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: ")), func(l lock) bool {
-		return l.Kind == "LEASE" && l.Mode != "READ" && l.file == file
-	})
+	all, err := hostLocks("LEASE")
+	return err != nil || slices.ContainsFunc(all, func(l lock) bool { return l.Mode != "READ" && l.file == file })
 }
 
 func (f unlinkedFile) isDevice() bool {
