@@ -85,6 +85,7 @@ type staging struct {
 // NewTarget begins the attempt, durably and before a byte is accepted (R7), or resumes it from its journal.
 func NewTarget(cfg TargetConfig, a Attempt) (*Target, error) {
 	t := &Target{cfg: cfg, ready: make(chan struct{}), round: make(chan struct{}, 1), armed: make(chan struct{}), staged: make(chan *staging, 1), over: make(chan struct{})}
+	t.memory.more = make(chan struct{}, 1)
 	t.memory.room = func(stored, shared uint64) error {
 		err := t.checkRoom(max(stored, t.coming.Load()), 0, shared)
 		if err != nil {
@@ -288,10 +289,11 @@ func (t *Target) arm(ctx context.Context, _ Assignment) error {
 // awaitSize keeps a container from being taken for a small one because little of its memory has come yet.
 func (t *Target) awaitSize(ctx context.Context) error {
 	for !t.has(stepStaged) && !t.memory.sized() {
-		pause, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
-		err := t.awaitSwitch(pause, nil)
-		if cancel(); err == nil || ctx.Err() != nil {
+		if switching, _ := t.switching(); switching {
 			break
+		}
+		if err := t.awaitSwitch(ctx, t.memory.more); err != nil {
+			return err
 		}
 	}
 	return ctx.Err()
@@ -317,12 +319,17 @@ func (t *Target) fill(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// switching tells whether the switch has begun. changed is closed with the next assignment.
+func (t *Target) switching() (_ bool, changed <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return phaseRank[t.latest.Migration.Phase] >= phaseRank[cluster.PhaseSwitch], t.changed
+}
+
 // awaitSwitch waits for the switch, or for earlier.
 func (t *Target) awaitSwitch(ctx context.Context, earlier <-chan struct{}) error {
 	for {
-		t.mu.Lock()
-		switching, changed := phaseRank[t.latest.Migration.Phase] >= phaseRank[cluster.PhaseSwitch], t.changed
-		t.mu.Unlock()
+		switching, changed := t.switching()
 		if switching {
 			return nil
 		}

@@ -21,6 +21,7 @@ type comingMemory struct {
 	receiver *memory.Receiver
 	room     func(stored, shared uint64) error // tells why there is none for the container any more
 	looked   uint64                            // how much was stored when it was last asked
+	more     chan struct{}                     // a batch has come, or a round has ended
 }
 
 // open makes a store for a sender, or keeps the one that it has filled before the streams were cut. It returns the last complete round.
@@ -52,7 +53,15 @@ func (m *comingMemory) take(b *vzpb.MemoryBatch) error {
 	if err := r.Apply(b); err != nil {
 		return err
 	}
+	m.signal()
 	return m.grown()
+}
+
+func (m *comingMemory) signal() {
+	select {
+	case m.more <- struct{}{}:
+	default:
+	}
 }
 
 // roomEvery is after how many more bytes somebody looks whether there is still room.
@@ -74,6 +83,7 @@ func (m *comingMemory) grown() error {
 
 // end waits for the rest of a round.
 func (m *comingMemory) end(ctx context.Context, e *vzpb.MemoryRoundEnd) error {
+	defer m.signal()
 	return m.now().End(ctx, e)
 }
 
