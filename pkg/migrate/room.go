@@ -61,7 +61,7 @@ func (s *Source) checkRoom(beforehand bool) error {
 		err = r.fits(need, need)
 	}
 	if err != nil {
-		return fmt.Errorf("no room for %s: %w", what, err)
+		return fmt.Errorf("no room for %s: %w; --mode restart needs none", what, err)
 	}
 	return nil
 }

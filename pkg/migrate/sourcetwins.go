@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/internal/twinning"
+	"github.com/vzcluster/vzcluster/pkg/meminfo"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -91,6 +92,10 @@ func (s *Source) planTwins(ctx context.Context, m cluster.Migration) {
 		transfer = min(transfer, l.limit)
 	}
 	move := twinning.Move{Order: m.Twins, Policy: policy, Obstacle: obstacle, Work: s.work(m, transfer), Factor: cmp.Or(m.Predicted.Factor, 1), Misfits: m.Predicted.Twins.Misfits}
+	if free, err := meminfo.Free(); err == nil { // else checkRoom refuses
+		move.Free = free
+		move.Memory, _, _ = meminfo.Read()
+	}
 	wanted, unpaid := move.Wanted()
 	if unpaid != nil {
 		s.twins.unpaid = unpaid.Error()

@@ -16,6 +16,8 @@ const (
 	worth = .1
 	// restoring is the part of the work on a container's state that the target does, and so what making twins takes.
 	restoring = .5
+	// scarce is the part of its memory that a source must have free to keep the container while twins are made.
+	scarce = .1
 )
 
 // Move is what is known of a pre-copy before its first freeze.
@@ -26,6 +28,8 @@ type Move struct {
 	Work     cluster.FreezeWork
 	Factor   float64 // see [cluster.Prediction]
 	Misfits  bool    // see [cluster.TwinsPrediction]
+	// Memory and Free are the source's, in bytes; Free includes swap. Only the source knows them.
+	Memory, Free uint64
 }
 
 // Wanted tells whether it is to have twins, and if not, why they would not pay. An obstacle stops only those that nobody has asked for: the others
@@ -41,6 +45,8 @@ func (m Move) Wanted() (_ bool, unpaid error) {
 		return false, m.Obstacle
 	case m.Misfits:
 		return false, errors.New("those of its last moves did not fit")
+	case float64(m.Free) < scarce*float64(m.Memory):
+		return false, errors.New("the source is nearly out of memory, and they would keep the container there longer")
 	case time.Duration(restoring*state)+w.Memory > Limit:
 		return false, errors.New("making them would take too long")
 	case saved <= worth*(state+float64(w.Memory+w.Transfer)):

@@ -21,6 +21,8 @@ func TestWanted(t *testing.T) {
 		"mostly transfer":             {func(m *Move) { m.Work.Transfer = 200 * ms }, false},
 		"mostly memory":               {func(m *Move) { m.Work.Memory = 200 * ms }, false},
 		"the same, but with sleepers": {func(m *Move) { m.Work.Memory, m.Work.Twinned = 200*ms, 20*ms }, true},
+		"a source with 9 % free":      {func(m *Move) { m.Memory, m.Free = 100<<30, 9<<30 }, false},
+		"a source with 11 % free":     {func(m *Move) { m.Memory, m.Free = 100<<30, 11<<30 }, true},
 		"too slow to make":            {func(m *Move) { m.Work.State, m.Factor = 8*time.Second, 7 }, false},
 	} {
 		for policy, want := range map[cluster.TwinsPolicy]bool{"": false, cluster.TwinsNever: false, cluster.TwinsAuto: c.pays, cluster.TwinsAlways: true} {
