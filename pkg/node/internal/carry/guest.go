@@ -34,6 +34,8 @@ type Guest struct {
 	Patient bool
 	// Here: it is no container but the calling thread, whose id is Init.
 	Here bool
+	// Still: it is frozen, or being restored. [Arm] and [Prepare] set it.
+	Still bool
 
 	// SleepersImages is the directory with the images that a dump may lack; empty: none.
 	SleepersImages string
@@ -42,7 +44,7 @@ type Guest struct {
 	Features []string
 
 	ctx         context.Context // see Until; nil: no end
-	settled     time.Duration   // see running; 0: it is frozen, or being restored
+	settled     time.Duration   // see running; 0: the usual time
 	unsupported []string        // units that the target lacks
 	target      []string        // all that it carries
 	required    cluster.Blockers
@@ -72,16 +74,16 @@ func (g *Guest) Until(ctx context.Context) (end func()) {
 // settled is how long a socket of a running container must have existed before it is looked at.
 const settled = 10 * time.Millisecond
 
-// running says that the container runs, until end is called. A duplicate of a descriptor would then outlast the process's close, with its locks, its
+// running says that the container runs, or with age 0 that it is still, until end is called. A duplicate of a descriptor would then outlast the process's close, with its locks, its
 // port and its epoll entries. So units ask [File.State] or /proc where those can answer, and leave sockets that are younger than age to the freeze.
 func (g *Guest) running(age time.Duration) (end func()) {
-	before := g.settled
-	g.settled = age
-	return func() { g.settled = before }
+	before, still := g.settled, g.Still
+	g.settled, g.Still = age, age == 0
+	return func() { g.settled, g.Still = before, still }
 }
 
 // Running tells whether the container runs during this step.
-func (g *Guest) Running() bool { return g.settled > 0 }
+func (g *Guest) Running() bool { return !g.Still }
 
 // Err tells why the work on the guest is to end, or nil. A loop whose length the guest chooses asks for it, as those of this package do.
 func (g *Guest) Err() error {
@@ -104,7 +106,7 @@ func While[T any](g *Guest, items []T) iter.Seq[T] {
 
 // Nested returns a guest for the namespaces of one of the processes.
 func (g *Guest) Nested(p *Process) *Guest {
-	return &Guest{Container: g.Container, Init: p.Host, Pids: g.Pids, Features: g.Features, ctx: g.ctx}
+	return &Guest{Container: g.Container, Init: p.Host, Pids: g.Pids, Features: g.Features, Still: g.Still, ctx: g.ctx}
 }
 
 // Supported tells whether the target has a unit.

@@ -166,11 +166,19 @@ func (g *Guest) File(r Ref) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
-	i, ok := slices.BinarySearchFunc(p.Files, r.FD, func(f File, fd int) int { return f.FD - fd })
+	f, ok := p.File(r.FD)
 	if !ok {
-		return File{}, fmt.Errorf("%v is missing", r)
+		return f, fmt.Errorf("%v is missing", r)
 	}
-	return p.Files[i], nil
+	return f, nil
+}
+
+// File finds a descriptor by its number.
+func (p *Process) File(fd int) (File, bool) {
+	if i, ok := slices.BinarySearchFunc(p.Files, fd, func(f File, fd int) int { return f.FD - fd }); ok {
+		return p.Files[i], true
+	}
+	return File{}, false
 }
 
 // With is [File.With] for the descriptor that r names.
@@ -226,6 +234,9 @@ func (p *Process) Blocker(code, reason, remedy string) cluster.Blocker {
 
 // Ref names the descriptor.
 func (f File) Ref() Ref { return Ref{f.Process.PID, f.FD} }
+
+// Lockable tells whether a lock could outlive its close if anything but [File.Look] reached the file.
+func (f File) Lockable() bool { return f.lockable }
 
 // Path is the descriptor's link in /proc. For any file of a running process, use [File.Look].
 func (f File) Path() string { return f.Process.Proc("fd/" + strconv.Itoa(f.FD)) }

@@ -1,6 +1,7 @@
 package carry
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -41,7 +42,7 @@ func (g *Guest) Sockets() ([]*Socket, error) {
 			s := byLink[f.Link]
 			if s == nil {
 				if g.Running() {
-					if time.Sleep(g.settled - time.Since(f.Process.listed)); !f.Unchanged() {
+					if time.Sleep(cmp.Or(g.settled, settled) - time.Since(f.Process.listed)); !f.Unchanged() {
 						return nil
 					}
 				}

@@ -46,6 +46,7 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 		}
 	}()
 	defer g.Until(ctx)()
+	g.Still = true // from the next step on
 	defer g.running(settled)()
 	s := &Source{turn: make(chan struct{}, 1), guest: g, units: newUnits()}
 	g.target = peer

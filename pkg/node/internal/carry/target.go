@@ -23,6 +23,7 @@ type Target struct {
 
 // Prepare does the work that needs nothing of the source.
 func Prepare(g *Guest, units []Unit) (*Target, error) {
+	g.Still = true
 	return &Target{guest: g, known: units}, each(g, units, Preparer.Prepare)
 }
 

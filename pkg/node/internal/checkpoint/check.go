@@ -102,6 +102,7 @@ func (e *Engine) CheckFrozen(ctx context.Context, c cluster.Container) error {
 	}
 	return wait.DoOrLeave(ctx, func() error {
 		g := e.guest(b, stableUnless(false))
+		g.Still = true
 		defer g.Close()
 		defer g.Until(ctx)()
 		return errors.Join(carry.Refuse(devdir.Blockers(b.DeviceDir(), b.PortableNodes())), carry.Refuse(new(files.Unlinked).Detect(g)),

@@ -91,6 +91,11 @@ func (s *set) leadsTo(e *entry, f carry.File) bool {
 	if e.device == socketDevice() {
 		return f.Link == e.link
 	}
+	if f.Lockable() { // kcmp would hold it
+		if st, err := f.Stat(); err != nil || st.Ino != e.inode {
+			return false
+		}
+	}
 	same, _ := s.is(e, f.Process, f.FD)
 	return same
 }
@@ -174,18 +179,21 @@ func (s *set) locate(g *carry.Guest, e *entry) {
 
 // searcher finds the files of entries among all descriptors.
 type searcher struct {
-	guest   *carry.Guest
-	sockets map[string]carry.File // nil: nothing is listed yet
-	others  []carry.File
-	sorted  bool
-	lost    bool // an entry has no descriptor, which is a blocker
+	guest    *carry.Guest
+	sockets  map[string]carry.File // nil: nothing is listed yet
+	lockable []carry.File          // those are not sorted, since kcmp would hold them
+	others   []carry.File
+	sorted   bool
+	lost     bool // an entry has no descriptor, which is a blocker
 }
 
 func (r *searcher) find(s *set, e *entry) (f carry.File, ok bool) {
 	if r.sockets == nil {
 		r.sockets = map[string]carry.File{}
 		_ = r.guest.EachFile("", func(f carry.File) error { // the set is from them
-			if !strings.HasPrefix(f.Link, "socket:") {
+			if f.Lockable() {
+				r.lockable = append(r.lockable, f)
+			} else if !strings.HasPrefix(f.Link, "socket:") {
 				r.others = append(r.others, f)
 			} else if _, ok := r.sockets[f.Link]; !ok {
 				r.sockets[f.Link] = f
@@ -211,7 +219,7 @@ func (r *searcher) find(s *set, e *entry) (f carry.File, ok bool) {
 	if r.lost || s.changed(e) {
 		return f, false
 	}
-	for f := range carry.While(r.guest, r.others) { // a running container upsets the order when it closes descriptors
+	for f := range carry.While(r.guest, slices.Concat(r.lockable, r.others)) { // a running container upsets the order when it closes descriptors
 		if s.leadsTo(e, f) {
 			return f, true
 		}
@@ -223,6 +231,9 @@ func (r *searcher) find(s *set, e *entry) (f carry.File, ok bool) {
 // changed tells whether a running container has added or removed an entry since its descriptors were listed.
 func (s *set) changed(e *entry) bool {
 	for _, h := range s.holders {
+		if f, ok := h.Process.File(e.Number); ok && f.Lockable() && f.Unchanged() {
+			continue // locate has compared it
+		}
 		if same, _ := s.is(e, h.Process, e.Number); same {
 			return true
 		}
