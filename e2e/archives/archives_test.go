@@ -114,7 +114,7 @@ func TestArchivesHarmNoDaemon(t *testing.T) {
 		{"directories by links", func() []byte { return image(1, root(linksThatMakeDirectories)) }, map[string]string{"import": memory}},
 		{"default ACLs", func() []byte { return root(defaultACLs) }, map[string]string{"template": memory}},
 		{"default ACLs in a backup", func() []byte { return backupOf(defaultACLs) }, map[string]string{"restore": memory}},
-		{"dictionary", func() []byte { return lzmaDictionary }, map[string]string{"import": memory, "template": memory, "cli": memory}},
+		{"dictionary", lzmaDictionary, map[string]string{"import": memory, "template": memory, "cli": memory}},
 		{"windows of backups", func() []byte {
 			return backupOf(func(p packer) { p.spaces("x", 60); p.file("x", ""); p.spaces("x", 9) }, zstd.WithWindowSize(128<<20))
 		},

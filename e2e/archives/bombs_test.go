@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os/exec"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
@@ -143,5 +144,18 @@ func linksThatMakeDirectories(p packer) {
 	}
 }
 
-// lzmaDictionary asks for 1,792 MiB.
-var lzmaDictionary = []byte("\x5d\x00\x00\x00\x70" + strings.Repeat("\xff", 8) + strings.Repeat("\x00", 100))
+// lzmaDictionary asks for 1,792 MiB, and puts 560 into them: a decoder may allocate only what is used. Headers without data take no room on a disk.
+func lzmaDictionary() []byte {
+	var entry bytes.Buffer
+	w := tar.NewWriter(&entry)
+	check(w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "x/", Mode: 0o755, PAXRecords: map[string]string{"comment": strings.Repeat(" ", 1000<<10)}}))
+	entries := make([]io.Reader, 574)
+	for i := range entries {
+		entries[i] = bytes.NewReader(entry.Bytes())
+	}
+	xz := exec.Command("xz", "--format=lzma", "-0")
+	xz.Stdin = io.MultiReader(entries...)
+	out := must(xz.Output())
+	binary.LittleEndian.PutUint32(out[1:], 1792<<20)
+	return out
+}
