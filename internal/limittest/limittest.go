@@ -1,4 +1,4 @@
-// Package limittest holds the product to the table of docs/limits.md, for tests.
+// Package limittest holds the product to the tables of docs/limits.md, for tests.
 package limittest
 
 import (
@@ -132,18 +132,19 @@ func table(t testing.TB) map[string]int64 {
 	}
 	limits := map[string]int64{}
 	for line := range strings.Lines(string(text)) {
-		cells := strings.Split(line, " | ")
-		if !strings.HasPrefix(line, "|") || cells[0] == "| of" || cells[0] == "| ---" {
+		// A row is a name, an amount and perhaps a note.
+		cells := strings.Split(strings.TrimSpace(line), " | ")
+		if !strings.Contains(line, "|") || cells[0] == "limit" || strings.HasPrefix(line, "---|") {
 			continue
 		}
-		if len(cells) != 4 {
-			t.Fatalf("docs/limits.md: not four cells: %s", line)
+		if len(cells) != 2 && len(cells) != 3 {
+			t.Fatalf("docs/limits.md: not two or three cells: %s", line)
 		}
-		if _, twice := limits[cells[1]]; twice {
-			t.Fatalf("docs/limits.md has %q twice", cells[1])
+		if _, twice := limits[cells[0]]; twice {
+			t.Fatalf("docs/limits.md has %q twice", cells[0])
 		}
-		if limits[cells[1]], err = amount(cells[2]); err != nil {
-			t.Fatalf("docs/limits.md: %s: %v", cells[1], err)
+		if limits[cells[0]], err = amount(cells[1]); err != nil {
+			t.Fatalf("docs/limits.md: %s: %v", cells[0], err)
 		}
 	}
 	return limits
