@@ -107,7 +107,7 @@ suites:
     minutes: 0.1
     load: computes
     packages: [./e2e/census/...]
-    guards: [e2e/census, e2e/fidelity, e2e/vm/unlike_test.go, docs/descriptors.md]
+    guards: [e2e/census, e2e/fidelity, e2e/vm/unlike_test.go, docs/design/state.md]
   - name: tools
     groups: [test, unit]
     minutes: 0.5

@@ -174,7 +174,7 @@ func reference(t *testing.T) string {
 				rows = append(rows, fmt.Sprintf("| %s | %s | %s |\n", v, names, strings.ReplaceAll(r.Reason, "|", `\|`)))
 			}
 		}
-		fmt.Fprintf(&page, "\n### Census: %s\n\n[All verdicts](../e2e/census/verdicts/%[1]s.txt); %s.\n", area, strings.Join(sums, ", "))
+		fmt.Fprintf(&page, "\n### Census: %s\n\n[All verdicts](../../e2e/census/verdicts/%[1]s.txt); %s.\n", area, strings.Join(sums, ", "))
 		if len(rows) > 0 {
 			page.WriteString("\n| verdict | entries | why |\n| --- | --- | --- |\n" + strings.Join(rows, ""))
 		}
@@ -183,7 +183,7 @@ func reference(t *testing.T) string {
 }
 
 func TestReferenceIsCurrent(t *testing.T) {
-	const page, mark = "../../docs/descriptors.md", "<!-- The rest is generated: go test ./e2e/census -update -->\n"
+	const page, mark = "../../docs/design/state.md", "<!-- The rest is generated: go test ./e2e/census -update -->\n"
 	head, have, found := strings.Cut(read(t, page), mark)
 	switch want := reference(t); {
 	case !found:

@@ -37,5 +37,5 @@
 // fidelity:NAME is a CASE, a FIXTURE or HOLDS that a test names, a shell case or a test of e2e/fidelity.
 //
 // `make test-census` runs the probes, with the guests of e2e/fidelity: GOTEST_ARGS='-run Census/BASE' selects a file. This package's own tests need no lab.
-// With -update they write the reference in docs/descriptors.md.
+// With -update they write the reference in docs/design/state.md.
 package census
