@@ -7,7 +7,7 @@ export CGO_ENABLED := 1
 export GOFLAGS := $(strip $(shell go env GOFLAGS) -trimpath $(if $(DEBUG),,-gcflags=all=-dwarf=false))
 # Property tests draw the same cases in every run. RAPID_SEED=0 draws new ones.
 export RAPID_SEED ?= 1
-VERSION := $(shell git describe --tags --always 2>/dev/null || echo unknown)$(shell git diff --quiet HEAD -- . ':!e2e/results.txt' 2>/dev/null; [ $$? != 1 ] || echo -dirty)
+VERSION := $(shell scripts/version.sh)
 export GO_LDFLAGS := $(if $(DEBUG),,-w )-X github.com/vzcluster/vzcluster/pkg/cluster.Version=$(VERSION) \
 	-X github.com/vzcluster/vzcluster/pkg/node/internal/helper.version=$(VERSION)
 # Tests, and programs made for them, can have the code die, wait or fail at exact places: see pkg/failpoint.

@@ -1,7 +1,6 @@
 #!/bin/bash
-# Writes Debian packages to dist/, from bin/ and the CRIU of `make deps`.
+# Writes Debian packages to dist/, from bin/ and the CRIU of `make deps`. They have the programs' version.
 #
-#   VERSION      of the packages (default: from the last commit's time and hash, so that later commits sort higher)
 #   MAINTAINER   their Maintainer field
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -71,7 +70,7 @@ go_licences vzcluster-cli bin/vzctl-cluster
 web_licences
 stage_criu
 
-VERSION=${VERSION:-$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=0~%cd.%h)}
+VERSION=$(bin/vzctl-cluster --version)
 GLIBC=$(glibc_of bin/{vzmaster,vznode,vznode-helper,vzctl-cluster})
 CRIU_GLIBC=$(glibc_of "$VZ_CRIU_PREFIX/bin/criu")
 export VERSION GLIBC CRIU_GLIBC MAINTAINER=${MAINTAINER:-vzcluster}

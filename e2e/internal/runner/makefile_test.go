@@ -36,3 +36,19 @@ func TestBenchmarksBuildWhatTheyMeasure(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionUpgradesEarlierPackages(t *testing.T) {
+	number, err := os.ReadFile("../../../VERSION")
+	if err != nil || !regexp.MustCompile(`^\d+\.\d+\.\d+\n$`).Match(number) {
+		t.Fatalf("VERSION has %q: %v", number, err)
+	}
+	out, err := exec.CommandContext(t.Context(), "../../../scripts/version.sh").Output()
+	version := strings.TrimSpace(string(out))
+	if first, _, _ := strings.Cut(version, "+"); err != nil || first+"\n" != string(number) {
+		t.Fatalf("the version is %q: %v", version, err)
+	}
+	const unnumbered = "0~20991231.235959.ffffffff" // packages of store format 5 and earlier
+	if out, err := exec.CommandContext(t.Context(), "dpkg", "--compare-versions", version, "gt", unnumbered).CombinedOutput(); err != nil || len(out) > 0 {
+		t.Errorf("%s is no upgrade of %s: %v: %s", version, unnumbered, err, out)
+	}
+}
