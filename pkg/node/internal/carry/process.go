@@ -272,6 +272,15 @@ func (f File) Info() (string, error) {
 	return proc.ReadFile(f.Process.Proc("fdinfo/" + strconv.Itoa(f.FD)))
 }
 
+// HasLock tells whether the open file has a lock or a lease. One that was closed has none.
+func (f File) HasLock() bool {
+	if state, err := f.State(); err != nil || state.Locks >= 0 {
+		return err == nil && state.Locks > 0
+	}
+	info, _ := f.Info()
+	return strings.Contains(info, "\nlock:")
+}
+
 // Compare orders descriptors by their open files. One that was closed meanwhile equals none.
 func (f File) Compare(other File) int {
 	const kcmpFile = 0

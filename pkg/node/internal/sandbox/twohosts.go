@@ -48,7 +48,7 @@ func (d sharedDir) checkLocks() error {
 		if err != nil || !d.onDevice(st) {
 			return nil // it may be closed
 		}
-		if info, _ := f.Info(); !strings.Contains(info, "\nlock:") || !d.holds(f.Process, f.Link, st) {
+		if !f.HasLock() || !d.holds(f.Process, f.Link, st) {
 			return nil
 		}
 		return fmt.Errorf("process %d holds a lock on %s, which is on shared storage: the target could not take it before this host releases it", f.Process.PID, f.Link)
