@@ -25,12 +25,11 @@ const (
 	NodePort       = 7710
 )
 
-// Addresses of the lab's subnet. Containers may use everything from ContainerNet up.
+// Addresses of the lab's subnet. Containers may use everything from 10.77.1.0 up.
 const (
-	Subnet       = "10.77.0.0/16"
-	Gateway      = "10.77.0.1" // the LAN bridge itself: the same for all containers wherever they run
-	ContainerNet = "10.77.1.0"
-	prefixLen    = 16
+	Subnet    = "10.77.0.0/16"
+	Gateway   = "10.77.0.1" // the LAN bridge itself: the same for all containers wherever they run
+	prefixLen = 16
 )
 
 const (
