@@ -91,7 +91,7 @@ func command() *cobra.Command {
 	f.DurationVar(&o.leases.Lease, "lease", master.DefaultLeases.Lease, "how long a node may be silent before it counts as offline")
 	f.DurationVar(&o.leases.Grace, "fence-grace", master.DefaultLeases.Grace, "how long a node without a lease keeps containers with high availability frozen before it kills them")
 	f.DurationVar(&o.timeouts.Prepare, "prepare-timeout", migrate.DefaultTimeouts.Prepare, "a migration is aborted if its preparation takes longer")
-	f.DurationVar(&o.timeouts.Copy, "copy-timeout", migrate.DefaultTimeouts.Copy, "a migration is aborted if copying takes longer")
+	f.DurationVar(&o.timeouts.Copy, "copy-timeout", migrate.DefaultTimeouts.Copy, "a migration is aborted if its copy makes no progress for this long")
 	f.DurationVar(&o.timeouts.Switch, "switch-timeout", migrate.DefaultTimeouts.Switch, "a migration is aborted if freeze, dump and restore take longer")
 	f.DurationVar(&o.downtime, "migration-downtime", 500*time.Millisecond, "target downtime of live migrations; the result says when it was missed; 0: no target")
 	f.DurationVar(&o.timeouts.Finish, "finish-timeout", migrate.DefaultTimeouts.Finish, "an alarm is raised if a committed or aborted migration takes longer to finish")

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Codes of blockers. docs/fidelity.md lists all.
+// Codes of blockers. docs/codes.md lists all.
 const (
 	BlockerSession   = "session"    // an open exec or enter session
 	BlockerFiles     = "files"      // a file that no node takes

@@ -199,7 +199,7 @@ func TestLimits(t *testing.T) {
 			t := identity.NewToken(identity.Node)
 			return errOf(c.CreateToken(w.ctx, &vzpb.CreateTokenRequest{OpKey: w.opKey(), Id: t.ID, Hash: identity.HashSecret(t.Secret()), Kind: string(identity.Node), TtlNs: n}))
 		},
-		"`--timeout` of a stop": func(w *world, c vzpb.ClusterClient, n int64) error {
+		"`--stop-timeout`": func(w *world, c vzpb.ClusterClient, n int64) error {
 			return errOf(c.StopContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: w.running(c, "web", "n1"), TimeoutNs: n}))
 		},
 		"clones made by one command": func(w *world, c vzpb.ClusterClient, n int64) error { // these agents make none

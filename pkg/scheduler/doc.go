@@ -6,6 +6,6 @@
 //	                  -> Balance, Evacuate            -> Plan
 //	                  -> Capacity, Lose
 //
-// The [Objective] has three parts, compared one after the other: hard debt, heat, spread. What a placement or a move does to it is computed
-// from the two nodes that it touches. docs/placement.md has the formulas, and docs/design/planning.md how a plan is found.
+// The [Objective] has four parts, compared one after the other: hard debt, heat, missed preferences, spread. What a placement or a move does to it is computed
+// from the two nodes that it touches. docs/design/planning.md has the formulas, and how a plan is found.
 package scheduler

@@ -61,7 +61,7 @@ func startCommand(t *target) *cobra.Command {
 func poweroffCommand(t *target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "poweroff HOST",
-		Short: "Pull the plug: every process and container of the host dies at once; its disk stays",
+		Short: "Pull the plug: every process and container of the host dies at once; its disk keeps what was synced",
 		Args:  args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, a []string) error {
 			l, err := t.open()

@@ -28,7 +28,7 @@ func nodeRemoveCommand(a *app.Invocation) *cobra.Command {
 		Short: "remove a node from the cluster and revoke its access",
 		Long: "remove a node from the cluster and revoke its access within seconds. It can only come back with a new join token. A node that has containers is\n" +
 			"refused. --force removes an offline node that is permanently lost: its containers' records are deleted, and copies of them are\n" +
-			"deleted if the host ever joins again. Make sure that it is really off: containers on a host that is only unreachable keep running.\n" +
+			"stopped and set aside if the host ever joins again (see 'adopt'). Make sure that it is really off: containers on a host that is only unreachable keep running.\n" +
 			"The node first deletes the copies that it has retained from an evacuation. Copies that stay on its disk are named.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force {

@@ -120,7 +120,8 @@ For etcd, restore into a directory here and 'store migrate' it.
 
 What was changed since the snapshot was taken is lost. Containers keep running, and nothing is started twice: every epoch is raised above all
 that may have been issued, and no container is changed until the nodes have reported where it really is ('list' shows REASON until then).
-Templates, cordons and parameters are those of the snapshot; a container that was created since is left alone and shown by 'node show'.`,
+Templates, cordons and most parameters are those of the snapshot: a node's record decides a container's storage, volumes, replica, HA and
+security groups. A container that was created since is left alone and shown by 'node show'.`,
 		Example: "  vzctl-cluster store snapshot restore /root/cluster.snap --data-dir /var/lib/vzmaster --id m1 --raft-advertise 10.0.0.11:7701",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if dir == "" || raftAddr == "" {

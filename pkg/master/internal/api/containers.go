@@ -160,7 +160,7 @@ func starting(c cluster.Container) bool {
 func (s *Server) stop(ctx context.Context, method string, r *vzpb.ContainerOpRequest, restart bool) (*vzpb.ContainerResponse, error) {
 	timeout := time.Duration(r.TimeoutNs)
 	if timeout < 0 || timeout > maxStopTimeout {
-		return nil, rpcerr.Invalid("timeout", timeout.String(), "out of range: 0 to "+maxStopTimeout.String(), "for example --timeout 60s")
+		return nil, rpcerr.Invalid("timeout", timeout.String(), "out of range: 0 to "+maxStopTimeout.String(), "for example --stop-timeout 60s")
 	}
 	return s.change(ctx, method, r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
 		switch {
