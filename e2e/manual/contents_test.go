@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -49,6 +50,21 @@ func TestReadmeListsEveryPage(t *testing.T) {
 		if n := strings.Count(table, "]("+page+")"); n != 1 {
 			t.Errorf("the README's table links %s %d times", page, n)
 		}
+	}
+}
+
+func TestOperatorsPagesAreShort(t *testing.T) {
+	const most = 45_000
+	others := []string{"cli.md", "codes.md", "routes.md", "architecture.md", "benchmarks.md", "testing.md"} // generated, or for developers
+	words := 0
+	for _, page := range files(t) {
+		if filepath.Dir(page) != "docs/design" && !slices.Contains(others, filepath.Base(page)) {
+			text, _, _ := strings.Cut(contents(t, page), "<!-- The rest is generated")
+			words += len(strings.Fields(text))
+		}
+	}
+	if t.Logf("%d words", words); words > most {
+		t.Errorf("want at most %d: delete what is said twice, or what the help says", most)
 	}
 }
 
