@@ -284,3 +284,14 @@ func TestBatchGainsNoRights(t *testing.T) {
 		}
 	})
 }
+
+func TestOperatorKeepsPrivilegedStorage(t *testing.T) {
+	withOperator(t, func(w *world, admin, operator vzpb.ClusterClient) {
+		w.runningPrivileged(admin)
+		move := func(c vzpb.ClusterClient) error {
+			return errOf(c.Migrate(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: "priv", To: "n2", Storage: cluster.StorageLocal}))
+		}
+		wantCode(w.t, "an operator", move(operator), codes.PermissionDenied)
+		wantCode(w.t, "an admin, who is told that it is there already", move(admin), codes.FailedPrecondition)
+	})
+}

@@ -64,6 +64,9 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
 		}
+		if err := hostRoot(ctx, record.Label(c), c.Spec.Privileged && r.Storage != ""); err != nil { // that changes its layout and quota too
+			return "", err
+		}
 		c, err := migration.Assume(tx, c, r.Assume, r.AssumeQueued)
 		if err != nil {
 			return "", err
