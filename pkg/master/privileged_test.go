@@ -295,3 +295,36 @@ func TestOperatorKeepsPrivilegedStorage(t *testing.T) {
 		wantCode(w.t, "an admin, who is told that it is there already", move(admin), codes.FailedPrecondition)
 	})
 }
+
+// queuedBatch stores a batch whose order for c waits for ever.
+func (w *world) queuedBatch(b cluster.Batch, c cluster.Container) cluster.Batch {
+	b.Items = []cluster.BatchItem{{CTID: c.CTID, Created: c.Created, State: cluster.JobQueued}}
+	b.Count, b.Changed = 1, time.Now() // without a state no controller runs it
+	w.store(1, func(tx *store.Tx, _ int64) { tx.Batches().Put(b) })
+	return b
+}
+
+func TestCancellingBatchOfPrivileged(t *testing.T) {
+	orders := func(action string, role cluster.Role) cluster.Batch {
+		return cluster.Batch{ID: "1", BatchOrders: cluster.BatchOrders{Action: action, Role: role}}
+	}
+	for name, c := range map[string]struct {
+		batch cluster.Batch
+		want  codes.Code
+	}{
+		"backups":               {orders(cluster.BatchBackup, cluster.RoleAdmin), codes.PermissionDenied},
+		"a recovery":            {orders(cluster.BatchRecover, cluster.RoleAdmin), codes.PermissionDenied},
+		"creations":             {cluster.Batch{ID: "1", Spec: cluster.Spec{Privileged: true}}, codes.PermissionDenied},
+		"stops":                 {orders(cluster.BatchStop, cluster.RoleAdmin), codes.OK},
+		"an operator's backups": {orders(cluster.BatchBackup, cluster.RoleOperator), codes.OK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOperator(t, func(w *world, admin, operator vzpb.ClusterClient) {
+				w.runningPrivileged(admin)
+				priv, _ := w.state().FindContainer("priv")
+				w.queuedBatch(c.batch, priv)
+				wantCode(w.t, "an operator", errOf(operator.CancelJob(w.ctx, &vzpb.CancelJobRequest{OpKey: w.opKey(), Id: "batch/1"})), c.want)
+			})
+		})
+	}
+}

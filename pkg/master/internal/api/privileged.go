@@ -25,13 +25,26 @@ func mayOrder(ctx context.Context, method string, c cluster.Container) error {
 	return hostRoot(ctx, record.Label(c), c.Spec.Privileged && !harmless)
 }
 
-// mayCancel is mayOrder for a job that is a container's task.
+// mayCancel is mayOrder for a job: a container's task, or a batch whose waiting orders would become such tasks or containers.
 func mayCancel(ctx context.Context, tx *store.Tx, job string) error {
-	number, isTask := strings.CutPrefix(job, "task/")
-	if !isTask {
-		return nil
+	switch kind, number, _ := strings.Cut(job, "/"); kind {
+	case "task":
+		ctid, _, _ := strings.Cut(number, ".")
+		c, _ := tx.Containers().Get(ctid)
+		return mayOrder(ctx, "CancelTask", c)
+	case "batch":
+		b, _ := tx.Batches().Get(number)
+		if b.Action == "" {
+			return hostRoot(ctx, b.Member(1), b.Spec.Privileged)
+		}
+		if b.Role != cluster.RoleAdmin || b.Action != cluster.BatchBackup && b.Action != cluster.BatchRecover {
+			return nil // it does nothing that an operator may not
+		}
+		for _, it := range b.Items {
+			if c, _ := tx.State().Containers().Get(it.CTID); it.State == cluster.JobQueued && c.Spec.Privileged {
+				return hostRoot(ctx, record.Label(c), true)
+			}
+		}
 	}
-	ctid, _, _ := strings.Cut(number, ".")
-	c, _ := tx.Containers().Get(ctid)
-	return mayOrder(ctx, "CancelTask", c)
+	return nil
 }
