@@ -328,3 +328,24 @@ func TestCancellingBatchOfPrivileged(t *testing.T) {
 		})
 	}
 }
+
+// Every viewer can read a batch's key.
+func TestKeysOfBatchAreItsOwn(t *testing.T) {
+	withOperator(t, func(w *world, admin, operator vzpb.ClusterClient) {
+		other := w.join(admin, 0, "other", cluster.RoleOperator)
+		web := w.container(w.running(admin, "web", "n1"))
+		b := cluster.Batch{ID: "1", BatchOrders: cluster.BatchOrders{Action: cluster.BatchStop, Key: "a.b", User: "otto", Role: cluster.RoleAdmin}}
+		b = w.queuedBatch(b, web)
+		key := b.KeyOf(b.Items[0])
+		stop := func(c vzpb.ClusterClient, key string) error {
+			return errOf(c.StopContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: key, Name: web.CTID}))
+		}
+		wantCode(w.t, "its user with a lower role", stop(operator, key), codes.AlreadyExists)
+		b.Role = cluster.RoleOperator
+		w.queuedBatch(b, web)
+		wantCode(w.t, "another user", stop(other, key), codes.AlreadyExists)
+		wantCode(w.t, "a similar key", stop(other, key+"0"), codes.OK)
+		wantCode(w.t, "its user, whose older command line gives the orders itself", stop(operator, key), codes.OK)
+		wantCode(w.t, "a replay", stop(other, key), codes.OK)
+	})
+}

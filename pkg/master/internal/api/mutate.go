@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/internal/jobcaller"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -108,7 +109,7 @@ func (s *Server) mutateHash(ctx context.Context, update updater, method, key, ha
 func callerOf(ctx context.Context) record.Caller {
 	by := record.Caller{Audit: auth.MarkOf(ctx)}
 	if c, ok := auth.CallerOf(ctx); ok {
-		by.Name = c.Peer.String()
+		by.Name, by.User, by.Role, by.Job = c.Peer.String(), c.Name, c.Role, jobcaller.Job(c.Serial)
 	}
 	return by
 }

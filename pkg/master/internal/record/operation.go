@@ -2,6 +2,8 @@ package record
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -18,6 +20,10 @@ import (
 type Caller struct {
 	Name  string
 	Audit string // mark of the call in the audit log
+
+	User string
+	Role cluster.Role
+	Job  string // that calls on the user's behalf
 }
 
 // ErrDryRun ends the transaction of a dry run: everything was checked, nothing is written.
@@ -31,6 +37,9 @@ func Once(tx *store.Tx, method, key, hash string, by Caller, now time.Time, fn f
 		}
 		return op.Object, true, nil
 	}
+	if err := keyIsFree(tx.State(), key, by); err != nil {
+		return "", false, err
+	}
 	if object, err = fn(); err != nil {
 		return object, false, err
 	}
@@ -41,6 +50,24 @@ func Once(tx *store.Tx, method, key, hash string, by Caller, now time.Time, fn f
 	noteOrder(tx, &op)
 	tx.Operations().Put(op)
 	return object, false, nil
+}
+
+// keyIsFree refuses the key of an order in another's batch. Every viewer can derive it, and the order would fail or count as given.
+// The batch's user may have it: older command lines give the orders themselves.
+func keyIsFree(st *store.State, key string, by Caller) (refusal error) {
+	dot := strings.LastIndexByte(key, '.')
+	if dot < 0 {
+		return nil
+	}
+	for b := range st.Batches().Where(func(b *cluster.Batch) bool {
+		return b.Key == key[:dot] && slices.ContainsFunc(b.Items, func(it cluster.BatchItem) bool { return b.KeyOf(it) == key })
+	}) {
+		if by.Job == "batch/"+b.ID || by.User == b.User && by.Role.Includes(b.Role) {
+			return nil
+		}
+		refusal = status.Errorf(codes.AlreadyExists, "operation key %q belongs to an order of the job batch/%s; use a fresh key", key, b.ID)
+	}
+	return refusal
 }
 
 // noteOrder adds the order, change or task that op has made or found: whoever asks for the outcome later waits for this one.
