@@ -65,13 +65,11 @@ func Resolve(spec cluster.Spec, image cluster.Image, root Files) (Process, error
 	if _, err := cluster.ParseSignal(cmp.Or(s.StopSignal, "TERM")); err != nil {
 		return p, fmt.Errorf("its image's stop signal, %.80q, is unknown; give --stop-signal", s.StopSignal)
 	}
-	who, err := user.GetExecUser(s.User, &user.ExecUser{}, strings.NewReader(root.Read("/etc/passwd")), strings.NewReader(root.Read("/etc/group")))
+	who, err := userOf(s, root)
 	if err != nil {
-		return p, fmt.Errorf("its user, %.80q, is not in the image's /etc/passwd and /etc/group; give --user a name from there, or a number", s.User)
+		return p, err
 	}
-	if p.UID, p.GID, p.Groups = who.Uid, who.Gid, who.Sgids; max(p.UID, p.GID) >= cluster.IDRange {
-		return p, fmt.Errorf("its user, %.80q, has an ID above %d; give another --user", s.User, cluster.IDRange-1)
-	}
+	p.UID, p.GID, p.Groups = who.Uid, who.Gid, who.Sgids
 	p.Groups = slices.DeleteFunc(p.Groups, func(id int) bool { return id < 0 || id >= cluster.IDRange }) // no file of it has such a group
 	if info := root.Stat(p.Dir); info != nil && !info.IsDir() && !spec.Mounts(p.Dir) {
 		return p, fmt.Errorf("its working directory, %.200q, is a file; give another --workdir", p.Dir)
@@ -92,6 +90,17 @@ func Resolve(spec cluster.Spec, image cluster.Image, root Files) (Process, error
 		return p, fmt.Errorf("its entrypoint, %.200q, is missing in the image or not executable; correct the image or %s", command[0], flag)
 	}
 	return p, nil
+}
+
+func userOf(s cluster.Image, root Files) (user.ExecUser, error) {
+	who, err := user.GetExecUser(s.User, &user.ExecUser{}, strings.NewReader(root.Read("/etc/passwd")), strings.NewReader(root.Read("/etc/group")))
+	switch {
+	case err != nil:
+		return user.ExecUser{}, fmt.Errorf("its user, %.80q, is not in the image's /etc/passwd and /etc/group; give --user a name from there, or a number", s.User)
+	case max(who.Uid, who.Gid) >= cluster.IDRange:
+		return user.ExecUser{}, fmt.Errorf("its user, %.80q, has an ID above %d; give another --user", s.User, cluster.IDRange-1)
+	}
+	return *who, nil
 }
 
 func isPath(variable string) bool { return cluster.EnvName(variable) == "PATH" }

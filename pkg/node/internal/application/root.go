@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"slices"
 
+	"github.com/moby/sys/user"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 )
@@ -67,14 +69,30 @@ func Prepare(c cluster.Container, dir string) (Process, error) {
 	return p, err
 }
 
-// SettingsIn is [Settings] for the root in a directory. Of a damaged configuration it takes nothing.
-func SettingsIn(spec cluster.Spec, dir string) cluster.Image {
+// SettingsIn is [Settings] for the root of a running container. Of a damaged configuration it takes nothing.
+func SettingsIn(c cluster.Container, dir string) cluster.Image {
 	var image cluster.Image
-	_ = guestfs.Within(dir, 0, func(root *guestfs.Root) (err error) {
+	_ = guestfs.Within(dir, c.IDBase, func(root *guestfs.Root) (err error) {
 		image, err = ImageOf(root)
 		return err
 	})
-	return Settings(spec, image)
+	return Settings(c.Spec, image)
+}
+
+// HasWorkDir tells whether the root of a running container has the working directory of s, for its root user or the application's.
+func HasWorkDir(c cluster.Container, dir string, s cluster.Image) (found bool) {
+	var who user.ExecUser
+	look := func(root *guestfs.Root) (err error) {
+		info := root.Stat(s.WorkDir)
+		if found = info != nil && info.IsDir(); !found {
+			who, err = userOf(s, root)
+		}
+		return err
+	}
+	if err := guestfs.Within(dir, c.IDBase, look); err == nil && who.Uid != 0 {
+		_ = guestfs.Within(dir, c.IDBase+uint32(who.Uid), look)
+	}
+	return found
 }
 
 // DataInRoot returns a directory in which the image keeps data, if that has files and lies on no volume.

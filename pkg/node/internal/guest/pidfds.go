@@ -45,14 +45,14 @@ func (s *Systemd) Pidfds() Pidfds {
 	return PidfdsWithoutIDs
 }
 
-// RunningPidfds tells what a guest with this init has got at its start, and what it would get now. They differ if its systemd or its
+// RunningPidfds tells what a guest with this init and root user has got at its start, and what it would get now. They differ if its systemd or its
 // kernel has become newer since.
-func RunningPidfds(pid int) (got, due Pidfds) {
+func RunningPidfds(pid int, owner uint32) (got, due Pidfds) {
 	if due = (&Systemd{Version: runningVersion(pid)}).Pidfds(); due == WholePidfds {
 		return due, due
 	}
 	got = due
-	_ = guestfs.Within(fmt.Sprintf("/proc/%d/root", pid), 0, func(root *guestfs.Root) error { // it has ended
+	_ = guestfs.Within(fmt.Sprintf("/proc/%d/root", pid), owner, func(root *guestfs.Root) error { // it has ended
 		if root.Exists(wholePidfdsMark) {
 			got = WholePidfds
 		}

@@ -27,19 +27,30 @@ type Root struct {
 	Changed bool // something was written or removed
 }
 
-// Within runs do with the rights of the guest's root user, who also owns the new files.
+// Within runs do with the rights of the guest's user owner, who also owns the new files. 0 is the host's root: that is only for a
+// directory without the guest's mounts, which may show files of the host.
 func Within(dir string, owner uint32, do func(*Root) error) error {
 	root, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return &os.PathError{Op: "open", Path: dir, Err: err}
 	}
 	defer unix.Close(root)
+	return As(owner, func() error { return do(&Root{root: root}) })
+}
+
+// As runs do on a thread that has no umask, and to files only the rights of the user and group owner.
+func As(owner uint32, do func() error) error {
 	return thread.Do(func() error {
+		if groups, _ := unix.Getgroups(); len(groups) > 0 && owner != 0 && unix.Geteuid() == 0 {
+			if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, 0, 0, 0); errno != 0 { // of this thread alone
+				return os.NewSyscallError("setgroups", errno)
+			}
+		}
 		if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setfsgid(int(owner)), unix.Setfsuid(int(owner))); err != nil {
 			return err
 		}
 		unix.Umask(0)
-		return do(&Root{root: root})
+		return do()
 	})
 }
 

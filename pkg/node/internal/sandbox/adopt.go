@@ -36,7 +36,7 @@ func (b *Box) adopt() error {
 	}
 	c := *b.config()
 	if markSystemd.isSet(b.DeviceDir()) { // what exec starts must see of pidfds what systemd sees
-		got, _ := guest.RunningPidfds(pid)
+		got, _ := guest.RunningPidfds(pid, b.IDBase)
 		limitPidfds(c.Seccomp, got)
 	}
 	// CRIU restores into a new time namespace; exec must join it.

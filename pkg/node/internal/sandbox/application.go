@@ -70,7 +70,7 @@ func runningApplication(c cluster.Container, pid int) (s cluster.Image, ok bool)
 	if !c.Spec.Application {
 		return s, false
 	}
-	return application.SettingsIn(c.Spec, fmt.Sprintf("/proc/%d/root", pid)), true
+	return application.SettingsIn(c, fmt.Sprintf("/proc/%d/root", pid)), true
 }
 
 // besideApplication gives a command in an application container the variables and the directory of its program.
@@ -82,12 +82,9 @@ func (h *Host) besideApplication(ctid string, pid int, e node.ExecSpec) node.Exe
 	}
 	if e.Env = append(s.Env, e.Env...); e.Cwd == "" {
 		e.Cwd = "/"
-		_ = guestfs.Within(fmt.Sprintf("/proc/%d/root", pid), 0, func(root *guestfs.Root) error {
-			if info := root.Stat(s.WorkDir); info != nil && info.IsDir() { // a new one is made at the next start
-				e.Cwd = s.WorkDir
-			}
-			return nil
-		})
+		if application.HasWorkDir(rec.Spec, fmt.Sprintf("/proc/%d/root", pid), s) { // a new one is made at the next start
+			e.Cwd = s.WorkDir
+		}
 	}
 	return e
 }

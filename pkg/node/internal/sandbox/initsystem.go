@@ -100,7 +100,7 @@ func (initSystem) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
 	if !b.systemd {
 		return nil, nil
 	}
-	if got, due := guest.RunningPidfds(b.Init); got == due {
+	if got, due := guest.RunningPidfds(b.Init, b.IDBase); got == due {
 		return nil, nil
 	}
 	return []cluster.Blocker{{Code: "sandbox", Remedy: "restart it, or " + carry.RestartRemedy,
