@@ -42,3 +42,27 @@ func TestExecStartsInTheUsersOwnDirectory(t *testing.T) {
 		t.Errorf("exec starts in %s", got)
 	}
 }
+
+func TestMountPointsAreMadeWithTheGuestsRights(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	dir := h.withBind(&c)
+	h.must(errors.Join(os.Mkdir(dir+"/closed", 0o700), os.Mkdir(dir+"/closed/open", 0), os.Chmod(dir+"/closed/open", 0o777)))
+	h.started(c)
+	h.sh(c.CTID, `busybox mkdir /m /private; mount --bind /b /m; busybox chown 7:7 /private; busybox chmod 500 /private`)
+	attach := func(mountPoint string) error {
+		c.SpecGen, c.AttachmentsBefore = c.SpecGen+1, &cluster.Attachments{Binds: c.Spec.Binds}
+		c.Spec.Volumes = []cluster.Volume{{Name: "v", MountPoint: mountPoint, Bytes: 16 << 20}}
+		return h.r.Apply(t.Context(), c)
+	}
+	for _, name := range []string{"/mine", "/closed/open/mine"} {
+		err := attach("/m" + name + "/v")
+		if _, missing := os.Lstat(dir + name); err == nil || missing == nil {
+			t.Errorf("%s was made on the host: %v", name, err)
+		}
+	}
+	h.must(attach("/private/new/v"))
+	if got := h.sh(c.CTID, "stat -c %u:%g:%a /private/new"); got != "0:0:755" {
+		t.Errorf("a new directory has %s", got)
+	}
+}

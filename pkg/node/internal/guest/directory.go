@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -55,27 +58,43 @@ func MountLocked(pid int, owner uint32, binds ...Bind) error {
 
 // CheckMountPoint refuses a path in a container's root that is no directory, or leads through a symbolic link. It need not exist.
 func CheckMountPoint(root, path string) error {
-	return walk(root, path, func(int, string) error { return fs.SkipAll })
+	return walk(root, path, 0, func(int, string, bool) error { return fs.SkipAll })
 }
 
-// MakeMountPoint is [CheckMountPoint], and makes the missing directories for the container's root, owner.
+// MakeMountPoint is [CheckMountPoint], and makes the missing directories for the container's root, owner. It goes only where that may.
 func MakeMountPoint(root, path string, owner int) error {
-	return walk(root, path, func(dir int, name string) error {
-		return thread.Do(func() error {
-			if err := unix.Unshare(unix.CLONE_FS); err != nil {
-				return err
-			}
-			unix.Umask(0o022)
-			err := unix.Mkdirat(dir, name, 0o755)
-			if err == unix.EOVERFLOW { // a tmpfs of a user namespace takes no file from the host's root
-				return errors.Join(unix.Setfsgid(owner), unix.Setfsuid(owner), unix.Mkdirat(dir, name, 0o755))
-			}
-			return cmp.Or(err, unix.Fchownat(dir, name, owner, owner, unix.AT_SYMLINK_NOFOLLOW))
-		})
+	return walk(root, path, uint32(owner), func(dir int, name string, asHost bool) error {
+		mkdir := func() error { return unix.Mkdirat(dir, name, 0o755) }
+		if !asHost {
+			return mkdir()
+		}
+		err := mkdir()
+		if err == unix.EOVERFLOW { // a tmpfs of a user namespace takes no file from the host's root
+			return guestfs.As(uint32(owner), mkdir)
+		} else if err != nil {
+			return err
+		}
+		return handOver(dir, name, owner)
 	})
 }
 
-func walk(root, path string, missing func(dir int, name string) error) error {
+// handOver gives a new directory to owner. The guest may have put another in its place, but an empty one it could have removed as well.
+func handOver(dir int, name string, owner int) error {
+	fd, err := unix.Openat2(dir, name, &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
+	if err != nil {
+		return err
+	}
+	made := os.NewFile(uintptr(fd), name)
+	defer made.Close()
+	if _, err := made.Readdirnames(1); err != io.EOF {
+		return cmp.Or(err, errors.New("the container has changed it meanwhile; try again"))
+	}
+	return made.Chown(owner, owner)
+}
+
+// walk follows the kernel's rule: a container's root overrides the permissions only of its own users' directories. There the host's
+// root acts for it. In all others, which it may have mounted anywhere, owner does.
+func walk(root, path string, owner uint32, missing func(dir int, name string, asHost bool) error) error {
 	dir, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return &os.PathError{Op: "open", Path: root, Err: err}
@@ -85,21 +104,31 @@ func walk(root, path string, missing func(dir int, name string) error) error {
 	for name := range strings.SplitSeq(path[1:], "/") {
 		at += "/" + name
 		var st unix.Stat_t
-		switch err = unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW); {
-		case err == unix.ENOENT:
-			if err = missing(dir, name); err == fs.SkipAll {
-				return nil
+		user, next := owner, -1
+		if unix.Fstat(dir, &st) == nil && st.Uid-owner < cluster.IDRange && st.Gid-owner < cluster.IDRange {
+			user = 0
+		}
+		err := guestfs.As(user, func() (err error) {
+			switch err = unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW); {
+			case err == unix.ENOENT:
+				err = missing(dir, name, user == 0)
+			case err != nil:
+			case st.Mode&unix.S_IFMT == unix.S_IFLNK:
+				err = fmt.Errorf("%s is a symbolic link in the container; name the directory that it leads to", at)
+			case st.Mode&unix.S_IFMT != unix.S_IFDIR:
+				err = fmt.Errorf("%s is not a directory in the container; remove it, or choose another path", at)
 			}
-		case st.Mode&unix.S_IFMT == unix.S_IFLNK:
-			return fmt.Errorf("mount point %s: %s is a symbolic link in the container; name the directory that it leads to", path, at)
-		case err == nil && st.Mode&unix.S_IFMT != unix.S_IFDIR:
-			return fmt.Errorf("mount point %s: %s is not a directory in the container; remove it, or choose another path", path, at)
-		}
-		next := -1
-		if err == nil {
-			next, err = unix.Openat(dir, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-		}
-		if err != nil {
+			if err == nil {
+				next, err = unix.Openat(dir, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+			}
+			return err
+		})
+		switch {
+		case err == fs.SkipAll:
+			return nil
+		case err == unix.EACCES && user != 0:
+			return fmt.Errorf("mount point %s: the container may not make or reach %s, whose parent is not its own; choose another path", path, at)
+		case err != nil:
 			return fmt.Errorf("mount point %s: %w", path, err)
 		}
 		unix.Close(dir)
