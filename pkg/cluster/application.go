@@ -81,11 +81,15 @@ func EnvName(variable string) string {
 // withVariables returns env with more, each in the place of the one with its name.
 func withVariables(env, more []string) []string {
 	env = slices.Clone(env)
+	places := map[string]int{}
+	for i, v := range slices.Backward(env) {
+		places[EnvName(v)] = i
+	}
 	for _, v := range more {
-		if i := slices.IndexFunc(env, func(old string) bool { return EnvName(old) == EnvName(v) }); i >= 0 {
+		if i, ok := places[EnvName(v)]; ok {
 			env[i] = v
 		} else {
-			env = append(env, v)
+			places[EnvName(v)], env = len(env), append(env, v)
 		}
 	}
 	return env

@@ -4,10 +4,27 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
+
+func TestCostlyFilesDoNotHoldTheStart(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	h.sh(c.CTID, `busybox mkdir /x /etc/network; for i in $(seq 1024); do busybox ln -s . /x/$i; done
+		for i in $(seq 16); do echo 'source /x/*/*/*/*/none'; done >/etc/network/0
+		for i in $(seq 100); do busybox ln /etc/network/0 /etc/network/$i; done; echo 'source *' >/etc/network/interfaces`)
+	c.RunGen++
+	h.must(h.r.Stop(t.Context(), c))
+	c.RunGen++
+	h.must(h.r.Start(t.Context(), c))
+	if got := h.copyOf(c.CTID).Warning.Text; !strings.Contains(got, "too much work") {
+		t.Errorf("the start warns of %q", got)
+	}
+}
 
 // withBind gives c a directory of the host's root at /b.
 func (h *host) withBind(c *cluster.Container) (dir string) {

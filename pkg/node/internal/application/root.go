@@ -98,7 +98,7 @@ func HasWorkDir(c cluster.Container, dir string, s cluster.Image) (found bool) {
 // DataInRoot returns a directory in which the image keeps data, if that has files and lies on no volume.
 func DataInRoot(spec cluster.Spec, dir string) (found string, err error) {
 	err = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
-		image, _ := ImageOf(root) // a rebuild is the way out of that
+		image, _ := anyImageOf(root) // a rebuild is the way out of that
 		for _, data := range image.Volumes {
 			if !spec.Mounts(data) && slices.ContainsFunc(root.List(data), func(name string) bool { return !spec.Mounts(data + "/" + name) }) {
 				found = data

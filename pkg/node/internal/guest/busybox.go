@@ -12,7 +12,7 @@ import (
 type busybox struct{ program }
 
 func (busybox) Examine(root *guestfs.Root, _ []string) (Needs, error) {
-	return Needs{Terminal: readInittab(root).gettyOnConsole()}, nil
+	return Needs{Terminal: readInittab(root).gettyOnConsole}, nil
 }
 
 func (busybox) Halt(_ context.Context, p Process) bool { return p.signal(unix.SIGUSR2) }

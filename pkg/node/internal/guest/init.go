@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
@@ -39,23 +38,23 @@ type Process struct {
 	Run func(ctx context.Context, args ...string) (int, error)
 }
 
-// FindInit identifies the program init in the directory root.
-func FindInit(root, init string) Init {
-	found := initNamed(filepath.Base(resolve(root, init)))
-	if _, ok := found.(*Systemd); ok || startsSystemd(root, init, maxScripts) {
-		return SystemdIn(root, init)
+// FindInit identifies the program init in the directory dir.
+func FindInit(dir, init string) Init {
+	var found Init = program{}
+	_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error { // what cannot be read is no init system
+		if found = initNamed(filepath.Base(root.Resolve(init))); startsSystemd(root, init, maxScripts) {
+			found = &Systemd{}
+		}
+		return nil
+	})
+	if _, ok := found.(*Systemd); ok {
+		return SystemdIn(dir, init)
 	}
 	return found
 }
 
 // SystemdIn describes the systemd that the program init is, or starts.
 func SystemdIn(root, init string) *Systemd { return &Systemd{Version: systemdVersion(root, init)} }
-
-// resolve follows symbolic links as the guest would.
-func resolve(root, name string) string {
-	path, _ := securejoin.SecureJoin(root, name) // then it cannot be executed either
-	return filepath.Join("/", strings.TrimPrefix(path, filepath.Clean(root)))
-}
 
 // maxScripts is how many scripts that execute each other are read.
 const maxScripts = 4
@@ -64,18 +63,17 @@ const maxScripts = 4
 var execLine = regexp.MustCompile(`(?m)^\s*exec\s+(?:\S*env\s+(?:-\S*\s+|\w+=\S*\s+)*)?["']?([^\s"';<>]+)`)
 
 // startsSystemd tells whether a program is a script whose last exec is that of systemd. NixOS's names it by a link that its boot makes.
-func startsSystemd(root, name string, depth int) bool {
-	var script string
-	_ = guestfs.Within(root, 0, func(r *guestfs.Root) error {
-		script = r.Read(name)
-		return nil
-	})
+func startsSystemd(root *guestfs.Root, name string, depth int) bool {
+	script := root.Read(name)
+	if depth == 0 || !strings.HasPrefix(script, "#!") {
+		return false
+	}
 	all := execLine.FindAllStringSubmatch(script, -1)
-	if depth == 0 || !strings.HasPrefix(script, "#!") || all == nil {
+	if all == nil {
 		return false
 	}
 	next := all[len(all)-1][1]
-	return filepath.Base(resolve(root, next)) == "systemd" || startsSystemd(root, next, depth-1)
+	return filepath.Base(root.Resolve(next)) == "systemd" || startsSystemd(root, next, depth-1)
 }
 
 // RunningInit identifies a process well enough for [Init.Halt].

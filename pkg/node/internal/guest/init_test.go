@@ -74,7 +74,7 @@ func TestGettyOnConsole(t *testing.T) {
 		"::respawn:/bin/app console":                         false,
 		"::respawn:":                                         false,
 	} {
-		if parseInittab(text).gettyOnConsole() != want {
+		if parseInittab(text).gettyOnConsole != want {
 			t.Errorf("%q: want %t", text, want)
 		}
 	}
@@ -83,10 +83,10 @@ func TestGettyOnConsole(t *testing.T) {
 func FuzzInittab(f *testing.F) {
 	f.Add("id:2:initdefault:\n#::x:y\n::respawn:/sbin/getty 38400 console")
 	f.Fuzz(func(t *testing.T, text string) {
-		if parseInittab(text).gettyOnConsole() && !strings.Contains(text, "console") {
+		if parseInittab(text).gettyOnConsole && !strings.Contains(text, "console") {
 			t.Error("it found a getty")
 		}
-		if !parseInittab(text + "\nid:2:initdefault:").has("initdefault") {
+		if !parseInittab(text + "\nid:2:initdefault:").initDefault {
 			t.Error("a line has hidden the next")
 		}
 	})

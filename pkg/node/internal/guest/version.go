@@ -1,13 +1,9 @@
 package guest
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -20,15 +16,14 @@ const (
 )
 
 // systemdVersion tells the version of the program init in the directory dir; 0 if it cannot.
-func systemdVersion(dir, init string) int {
-	version := libraryVersion(dir, init)
-	if version == 0 { // before version 231 there was no library
-		_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
+func systemdVersion(dir, init string) (version int) {
+	_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
+		if version = libraryVersion(root, init); version == 0 { // before version 231 there was no library
 			code, _ := root.LoadUpTo(init, maxProgram)
 			version = firstNumber(greeting, code)
-			return nil
-		})
-	}
+		}
+		return nil
+	})
 	return version
 }
 
@@ -51,30 +46,12 @@ func runningVersion(pid int) int {
 }
 
 // libraryVersion reads the version from the name of systemd's library; 0 if it finds none.
-func libraryVersion(dir, init string) (version int) {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return 0
-	}
-	defer root.Close()
-	list := func(dir string) []string {
-		f, err := root.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0) // without that flag a FIFO would make it wait
-		if err != nil {
-			return nil
-		}
-		defer f.Close()
-		names, _ := f.Readdirnames(maxNames) // what cannot be read holds no library
-		return names
-	}
+func libraryVersion(root *guestfs.Root, init string) (version int) {
+	list := func(dir string) []string { return root.ListUpTo(dir, maxNames) }
 	// NixOS has a link to its systemd beside init.
-	libs := []string{"lib", "." + resolve(dir, filepath.Dir(resolve(dir, init))+"/systemd/lib")}
-	for _, name := range list("usr") {
-		if strings.HasPrefix(name, "lib") {
-			libs = append(libs, "usr/"+name)
-		}
-	}
-	for _, name := range list("usr/lib") {
-		libs = append(libs, "usr/lib/"+name)
+	libs := append([]string{"/lib", filepath.Dir(root.Resolve(init)) + "/systemd/lib"}, root.Glob("/usr/lib*")...)
+	for _, name := range list("/usr/lib") {
+		libs = append(libs, "/usr/lib/"+name)
 	}
 	for _, lib := range libs {
 		for _, name := range list(lib + "/systemd") {

@@ -2,6 +2,7 @@
 package guestfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +10,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
+	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
@@ -21,10 +24,25 @@ const (
 	MaxEntries = 1024 // of a directory, or of a pattern's matches
 )
 
+// The budget of one [Within]. Links let a guest multiply the bounds above, while its container's lock is held.
+const (
+	maxOpens = 50000
+	maxBytes = 64 << 20
+	maxCPU   = 2 * time.Second // for what is not counted: long chains of links, listing, parsing
+)
+
+// ErrTooMuch is the result of a [Within] whose budget is spent. From then on no file was found, and none was changed.
+var ErrTooMuch = errors.New("reading its files is too much work")
+
 // Root is the root directory of a guest. Paths are absolute, and resolve as they do in the guest: no symbolic link leads out of its root.
 type Root struct {
 	root    int
 	Changed bool // something was written or removed
+
+	opens int
+	bytes int64
+	began time.Duration // the thread's CPU time
+	spent error
 }
 
 // Within runs do with the rights of the guest's user owner, who also owns the new files. 0 is the host's root: that is only for a
@@ -35,7 +53,25 @@ func Within(dir string, owner uint32, do func(*Root) error) error {
 		return &os.PathError{Op: "open", Path: dir, Err: err}
 	}
 	defer unix.Close(root)
-	return As(owner, func() error { return do(&Root{root: root}) })
+	return As(owner, func() error {
+		f := &Root{root: root, began: threadCPU()}
+		err := do(f)
+		return cmp.Or(f.spent, err)
+	})
+}
+
+func threadCPU() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &now) // every kernel has it
+	return time.Duration(now.Nano())
+}
+
+// affords tells whether the budget allows more work on name. After one no it never does: nothing is written on partial knowledge.
+func (f *Root) affords(name string) bool {
+	if f.spent == nil && (f.opens > maxOpens || f.bytes > maxBytes || threadCPU()-f.began > maxCPU) {
+		f.spent = fmt.Errorf("%w, and was given up at %.200q; have fewer files, links or includes there", ErrTooMuch, name)
+	}
+	return f.spent == nil
 }
 
 // As runs do on a thread that has no umask, and to files only the rights of the user and group owner.
@@ -55,6 +91,9 @@ func As(owner uint32, do func() error) error {
 }
 
 func (f *Root) open(name string, flags int) (*os.File, error) {
+	if f.opens++; !f.affords(name) {
+		return nil, f.spent
+	}
 	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
 	for tries := 100; ; tries-- {
 		fd, err := unix.Openat2(f.root, name, &how)
@@ -102,6 +141,26 @@ func (f *Root) Link(name string) (target string) {
 	return target
 }
 
+// Resolve returns a path without its symbolic links. The file need not exist. It is empty if the links do not end.
+func (f *Root) Resolve(name string) string {
+	resolved, _ := securejoin.SecureJoinVFS("/", name, links{f})
+	return resolved
+}
+
+// links is a [securejoin.VFS].
+type links struct{ *Root }
+
+func (l links) Readlink(name string) (string, error) { return l.Link(name), l.spent }
+
+func (l links) Lstat(name string) (os.FileInfo, error) {
+	file, err := l.open(name, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return file.Stat()
+}
+
 // Load returns the text of a regular file; ok is false for anything else.
 func (f *Root) Load(name string) (text string, ok bool) { return f.LoadUpTo(name, maxFile) }
 
@@ -121,6 +180,9 @@ func (f *Root) LoadUpTo(name string, limit int64) (text string, ok bool) {
 		return "", false
 	}
 	raw, err := io.ReadAll(io.LimitReader(file, limit+1))
+	if f.bytes += int64(len(raw)); !f.affords(name) {
+		return "", false
+	}
 	return string(raw), err == nil && int64(len(raw)) <= limit
 }
 
@@ -133,14 +195,19 @@ func (f *Root) Read(name string) string {
 // Glob returns the paths that match absolute patterns, those of each in order.
 func (f *Root) Glob(patterns ...string) (found []string) {
 	for _, pattern := range patterns {
+		if len(pattern) >= unix.PathMax {
+			continue
+		}
 		level := []string{"/"}
 		for part := range strings.SplitSeq(strings.Trim(path.Clean(pattern), "/"), "/") {
 			var next []string
 			for _, dir := range level {
-				for _, name := range f.List(dir) {
-					if ok, _ := path.Match(part, name); ok && len(next) < MaxEntries && (name[0] != '.' || part[0] == '.') {
-						next = append(next, path.Join(dir, name))
-					}
+				for _, name := range f.matching(dir, part) {
+					next = append(next, path.Join(dir, name))
+				}
+				if len(next) >= MaxEntries {
+					next = next[:MaxEntries]
+					break
 				}
 			}
 			level = next
@@ -150,14 +217,34 @@ func (f *Root) Glob(patterns ...string) (found []string) {
 	return found
 }
 
+// matching returns the names in a directory that match one part of a pattern.
+func (f *Root) matching(dir, part string) []string {
+	if part != "" && !strings.ContainsAny(part, `*?[\`) {
+		if _, err := (links{f}).Lstat(path.Join(dir, part)); err != nil {
+			return nil
+		}
+		return []string{part}
+	}
+	return slices.DeleteFunc(f.List(dir), func(name string) bool {
+		if !f.affords(dir) {
+			return true
+		}
+		ok, _ := path.Match(part, name)
+		return !ok || name[0] == '.' && part[0] != '.'
+	})
+}
+
 // List returns the names of up to [MaxEntries] files in a directory.
-func (f *Root) List(dir string) []string {
+func (f *Root) List(dir string) []string { return f.ListUpTo(dir, MaxEntries) }
+
+// ListUpTo is [Root.List] with another limit.
+func (f *Root) ListUpTo(dir string, limit int) []string {
 	file, err := f.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return nil
 	}
 	defer file.Close()
-	names, _ := file.Readdirnames(MaxEntries)
+	names, _ := file.Readdirnames(limit)
 	slices.Sort(names)
 	return names
 }

@@ -43,7 +43,7 @@ func (ifupdown) sources(f *files) []string {
 					pattern += "/*"
 				}
 				for _, name := range f.Glob(pattern) {
-					if !slices.Contains(all, name) {
+					if len(all) < guestfs.MaxEntries && !slices.Contains(all, name) {
 						all = append(all, name)
 					}
 				}

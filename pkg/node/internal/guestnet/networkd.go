@@ -25,19 +25,30 @@ func (networkd) unitFile(f *files) string {
 	return ""
 }
 
-// guestFile returns the guest's configuration of an interface, with its drop-ins.
-func (networkd) guestFile(f *files, link string) string {
+// survey tells whether the guest has a configuration for an interface, and whether that asks for a lease, with its drop-ins.
+func (networkd) survey(f *files, link string) (found, dhcp bool) {
 	for _, name := range f.Glob("/etc/systemd/network/*.network") {
-		text := f.Read(name)
-		for _, dropIn := range f.Glob(name + ".d/*.conf") {
-			text += "\n" + f.Read(dropIn)
+		var named, ether, lease bool
+		for _, part := range append([]string{name}, f.Glob(name+".d/*.conf")...) {
+			text := f.Read(part)
+			for _, pattern := range setting(text, "Match", "Name") {
+				named, found = true, found || matches(pattern, link)
+			}
+			ether = ether || slices.Contains(setting(text, "Match", "Type"), "ether")
+			if v := setting(text, "Network", "DHCP"); v != nil {
+				lease = slices.Contains([]string{"yes", "true", "on", "1", "ipv4", "both", "v4"}, v[len(v)-1])
+			}
 		}
-		names := setting(text, "Match", "Name")
-		if slices.ContainsFunc(names, func(pattern string) bool { return matches(pattern, link) }) || names == nil && slices.Contains(setting(text, "Match", "Type"), "ether") {
-			return text
+		if found || !named && ether {
+			return true, lease
 		}
 	}
-	return ""
+	return false, false
+}
+
+func (m networkd) configuredByGuest(f *files, link string) bool {
+	found, _ := m.survey(f, link)
+	return found
 }
 
 func matches(pattern, name string) bool {
@@ -52,7 +63,7 @@ func (m networkd) readiness(f *files, p Plan, link string) readiness {
 	if !unitEnabled(f, networkdUnit) {
 		return installed
 	}
-	if v := setting(m.guestFile(f, link), "Network", "DHCP"); v != nil && slices.Contains([]string{"yes", "true", "on", "1", "ipv4", "both", "v4"}, v[len(v)-1]) {
+	if _, dhcp := m.survey(f, link); dhcp {
 		return configured
 	}
 	return enabled
@@ -68,7 +79,7 @@ func (m networkd) configure(f *files, p Plan) (err error) {
 		switch {
 		case !l.DHCP:
 			texts[l.Name] = match + m.network(l)
-		case !l.client && m.guestFile(f, l.Name) != "":
+		case !l.client && m.configuredByGuest(f, l.Name):
 			texts[l.Name] = match + "[Link]\nUnmanaged=yes\n"
 		case !l.client && (len(l.Addresses) == 0 || netplan{}.readiness(f, p, l.Name) != configured):
 		case len(l.Addresses) > 0 || m.readiness(f, p, l.Name) != configured:

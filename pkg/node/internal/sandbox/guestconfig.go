@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnet"
 )
@@ -34,6 +36,9 @@ func (r guestConfig) attach(_ context.Context, b *Box) error {
 	}
 	if _, err := guestnet.Configure(b.rootInside(), b.IDBase, r.plan(b)); err != nil { // a full disk must not keep it from starting
 		r.log.Warn("the guest's network managers may take its addresses away", "ctid", b.CTID, "err", err)
+		if errors.Is(err, guestfs.ErrTooMuch) {
+			b.warn("its network managers may take its addresses away: " + err.Error())
+		}
 	}
 	if err := guestnet.Seed(b.rootInside(), b.IDBase, guestnames.Hostname(b.Container), b.Spec.UserData); err != nil {
 		return fmt.Errorf("--user-data: %w", err)

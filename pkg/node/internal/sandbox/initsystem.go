@@ -33,10 +33,15 @@ func (r initSystem) setUp(_ context.Context, b *Box) error {
 	if b.Mode != Boot {
 		return nil
 	}
-	return guestfs.Within(root, 0, func(root *guestfs.Root) (err error) {
+	err := guestfs.Within(root, 0, func(root *guestfs.Root) (err error) {
 		b.needs, err = b.kind.Examine(root, args)
 		return err
 	})
+	if errors.Is(err, guestfs.ErrTooMuch) { // only a running guest can mend that
+		b.warn("its init system was not examined: " + err.Error())
+		return nil
+	}
+	return err
 }
 
 func (initSystem) configure(b *Box, cfg *configs.Config) {
@@ -65,7 +70,7 @@ func (initSystem) mounts(b *Box) []mount {
 func (r initSystem) attach(_ context.Context, b *Box) error {
 	if b.Mode == Boot {
 		if err := guestfs.Within(b.rootInside(), b.IDBase, b.kind.Configure); err != nil { // a full disk must not keep it from starting
-			b.needs.Warning = "its init system is not set up for a container: " + err.Error()
+			b.warn("its init system is not set up for a container: " + err.Error())
 		}
 	}
 	dev := b.DeviceDir()

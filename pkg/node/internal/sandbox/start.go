@@ -45,6 +45,11 @@ func (h *Host) Boot(ctx context.Context, c cluster.Container) (warning string, e
 	return b.withStorageWarning(b.needs.Warning), nil
 }
 
+// warn adds to what whoever starts it is told.
+func (b *Box) warn(text string) {
+	b.needs.Warning = strings.TrimPrefix(b.needs.Warning+"; "+text, "; ")
+}
+
 // findInit identifies a container's init, unless its parameters do.
 func findInit(c cluster.Container, root string) guest.Init {
 	if c.Spec.InitSystem == cluster.InitSystemd {

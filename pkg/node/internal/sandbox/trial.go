@@ -8,13 +8,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	securejoin "github.com/cyphar/filepath-securejoin"
-
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
@@ -95,13 +94,13 @@ func CheckInit(c cluster.Container, root string) error {
 	return nil
 }
 
-func executable(root, name string) bool {
-	path, err := securejoin.SecureJoin(root, name)
-	if err != nil {
-		return false
-	}
-	fi, err := os.Lstat(path)
-	return err == nil && fi.Mode().IsRegular() && fi.Mode()&0o111 != 0
+func executable(dir, name string) (yes bool) {
+	_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
+		info := root.Stat(name)
+		yes = info != nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+		return nil
+	})
+	return yes
 }
 
 // endTrial removes all that a trial has made. Idempotent.
