@@ -187,3 +187,17 @@ func TestStorageWithoutACLs(t *testing.T) {
 	}
 	refused(t, "cannot store", "migrate", "withacl", "--to", btrfs)
 }
+
+func TestCloneRenewsIdentityOnVolumes(t *testing.T) {
+	const key, seed = "/etc/ssh/ssh_host_ed25519_key", "/var/lib/systemd/random-seed"
+	onNode(t, xfs, "mkdir -p /vz/srv/dropbear")
+	create(t, "original", xfs, "--volume", "ssh,mp=/etc/ssh,size=16M", "--volume", "lib,mp=/var/lib,size=16M", "--bind", "/vz/srv/dropbear:/etc/dropbear,idmap=no", "--start")
+	inGuest(t, "original", "mkdir -p /var/lib/systemd; echo old >"+key+"; echo old >"+seed)
+	temporary(t, "renewed")
+	if r := try(t, "clone", "original", "renewed", "--on", xfs, "--start"); r.Code != 0 || !strings.Contains(r.Stderr, "bind mount at /etc/dropbear") {
+		t.Errorf("exit %d: %s", r.Code, r.Stderr)
+	}
+	if got := inGuest(t, "renewed", "head -n 1 "+key+"; cat "+seed+" 2>/dev/null || true"); got != "-----BEGIN OPENSSH PRIVATE KEY-----" {
+		t.Errorf("the clone has %q", got)
+	}
+}

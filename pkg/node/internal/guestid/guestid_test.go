@@ -31,3 +31,19 @@ func TestInstalledServerGetsKeys(t *testing.T) {
 		t.Errorf("keys for a server that is not installed: %v", unused)
 	}
 }
+
+func TestLinksLeadIntoMounts(t *testing.T) {
+	root, data := t.TempDir(), t.TempDir()
+	const key, hidden = "/keys/ssh_host_ed25519_key", "/var/lib/systemd/random-seed"
+	err := errors.Join(os.Mkdir(root+"/etc", 0o755), os.Symlink("/data/link", root+"/etc/ssh"), os.Symlink("../data/keys", data+"/link"), os.Mkdir(data+"/keys", 0o755),
+		os.WriteFile(data+key, []byte("old"), 0o600), os.MkdirAll(filepath.Dir(root+hidden), 0o755), os.WriteFile(root+hidden, []byte("old"), 0o600))
+	skipped, failed := RenewWith(root, "a", []Mount{{"/data", data}, {"/var/lib", ""}, {"/usr", ""}, {"/et", ""}})
+	if err := errors.Join(err, failed); err != nil || len(skipped) != 1 || skipped[0] != "/var/lib" {
+		t.Errorf("it has skipped %q: %v", skipped, err)
+	}
+	for _, file := range []string{data + key, root + hidden} {
+		if got, _ := os.ReadFile(file); string(got) == "old" {
+			t.Errorf("%s is kept", file)
+		}
+	}
+}

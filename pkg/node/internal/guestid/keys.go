@@ -17,7 +17,6 @@ import (
 	"strings"
 	"syscall"
 
-	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -45,11 +44,11 @@ func (s sshServer) key(kind string) string { return s.dir + "/" + fmt.Sprintf(s.
 // addMissingKeys makes empty files for the keys of a server that is installed and has none. Debian's does not make them when it boots.
 func (r root) addMissingKeys(s sshServer) error {
 	installed := slices.ContainsFunc([]string{"usr/sbin/", "usr/bin/", "sbin/"}, func(dir string) bool {
-		path, _ := securejoin.SecureJoin(string(r), dir+s.program)
+		path, _ := r.resolve(dir + s.program)
 		_, err := os.Lstat(path)
 		return err == nil
 	})
-	dir, _ := securejoin.SecureJoin(string(r), s.dir)
+	dir, _ := r.resolve(s.dir)
 	fi, err := os.Lstat(dir)
 	if !installed || err != nil || !fi.IsDir() {
 		return nil
@@ -76,9 +75,11 @@ func (r root) addMissingKeys(s sshServer) error {
 }
 
 func (r root) renewKey(name, kind, comment string, format keyFormat) error {
-	if r.regular(name) == "" {
+	path := r.regular(name)
+	if path == "" || r.renewed[path] {
 		return nil
 	}
+	r.renewed[path] = true
 	key, err := keyTypes[kind]()
 	if err != nil {
 		return err

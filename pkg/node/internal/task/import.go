@@ -42,15 +42,33 @@ func (t *taskRun) importArchive(ctx context.Context) error {
 		if t.warn(omitted.String()); err != nil || !c.Task.NewIdentity {
 			return err
 		}
-		root, err := volumes[0].Mount(ctx)
-		if err == nil {
-			err = guestid.Renew(root, guestnames.Hostname(c))
-		}
-		if err != nil {
+		if err := t.renewIdentity(ctx, volumes); err != nil {
 			return fmt.Errorf("give it a new identity: %w", err)
 		}
 		return nil
 	})
+}
+
+// renewIdentity leaves bind mounts alone: the original has them too.
+func (t *taskRun) renewIdentity(ctx context.Context, volumes []storage.Volume) error {
+	var mounts []guestid.Mount // the root is the first
+	for _, v := range volumes {
+		if v.IsRoot() || v.MountPoint != "" {
+			dir, err := v.Mount(ctx)
+			if err != nil {
+				return v.Named(err)
+			}
+			mounts = append(mounts, guestid.Mount{Point: v.MountPoint, Dir: dir})
+		}
+	}
+	for _, b := range t.c.Spec.Binds {
+		mounts = append(mounts, guestid.Mount{Point: b.MountPoint})
+	}
+	skipped, err := guestid.RenewWith(mounts[0].Dir, guestnames.Hostname(t.c), mounts[1:])
+	for _, point := range skipped {
+		t.warn("host keys, machine IDs and random seeds on its bind mount at " + point + " were not renewed; if it has any, give it a directory of its own")
+	}
+	return err
 }
 
 // readImport gives read the files of a new container.
