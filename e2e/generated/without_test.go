@@ -30,6 +30,7 @@ var elsewhere = map[string]string{
 	"udp-errors":       "see the probes of the census",
 	"log-groups":       "see the probes of the census",
 	"shared-ports":     "see the probes of the census",
+	"bound-files":      "see TestOthersChangeFilesInBindMounts",
 	"file-times":       "see the case directory_times",
 	"socket-creators":  "see the probes of the census",
 	"flight-locks":     "see the probes of the census",

@@ -3,6 +3,7 @@
 package hostpath
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -28,17 +29,19 @@ var keepInodes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRF
 // generations are the file systems whose handles have a random number. It tells apart what two hosts with new disks made in the same instant.
 var generations = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC}
 
-// Identify describes the directory at path, which fd refers to.
-func Identify(fd int, path string) cluster.HostPath {
+// Inode names a file or directory alike on every host that has it. It is empty where the file system has no such name.
+type Inode string
+
+// InodeOf names what fd refers to.
+func InodeOf(fd int) (Inode, error) {
 	var st unix.Statx_t
 	var fs unix.Statfs_t
-	if unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st) != nil || unix.Fstatfs(fd, &fs) != nil {
-		return cluster.HostPath{Path: path, ID: cluster.PathSilent}
+	err := errors.Join(unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st), unix.Fstatfs(fd, &fs))
+	if err != nil || !slices.Contains(keepInodes, uint32(fs.Type)) {
+		return "", err
 	}
 	id := fmt.Sprintf("inode-%d", st.Ino)
-	if !slices.Contains(keepInodes, uint32(fs.Type)) {
-		id = fmt.Sprintf("fs-%x", uint32(fs.Type))
-	} else if st.Mask&unix.STATX_BTIME != 0 && st.Btime.Sec != 0 {
+	if st.Mask&unix.STATX_BTIME != 0 && st.Btime.Sec != 0 {
 		id += fmt.Sprintf("@%d.%09d", st.Btime.Sec, st.Btime.Nsec)
 	}
 	if slices.Contains(generations, uint32(fs.Type)) {
@@ -46,6 +49,22 @@ func Identify(fd int, path string) cluster.HostPath {
 			id += fmt.Sprintf("~%.4x", sha256.Sum256(handle.Bytes()))
 		}
 	}
+	return Inode(id), nil
+}
+
+// Is tells whether both are known, and the same.
+func (i Inode) Is(other Inode) bool {
+	return i != "" && other != "" && cluster.HostPath{ID: string(i)}.UnmetBy(cluster.HostPath{ID: string(other)}) == ""
+}
+
+// Identify describes the directory at path, which fd refers to.
+func Identify(fd int, path string) cluster.HostPath {
+	var fs unix.Statfs_t
+	inode, err := InodeOf(fd)
+	if err != nil || unix.Fstatfs(fd, &fs) != nil {
+		return cluster.HostPath{Path: path, ID: cluster.PathSilent}
+	}
+	id := cmp.Or(string(inode), fmt.Sprintf("fs-%x", uint32(fs.Type)))
 	var options []string
 	for i, flag := range []int64{unix.ST_RDONLY, unix.ST_NOSUID, unix.ST_NOEXEC, unix.ST_NODIRATIME} {
 		if fs.Flags&flag != 0 {

@@ -36,6 +36,10 @@ func (t *Target) Load(images string) error {
 	if err != nil {
 		return err
 	}
+	return t.decode(raw)
+}
+
+func (t *Target) decode(raw []byte) error {
 	dec := gob.NewDecoder(bytes.NewReader(raw))
 	var h header
 	if err := dec.Decode(&h); err != nil {
@@ -54,6 +58,11 @@ func (t *Target) Load(images string) error {
 	}
 	t.inventory = h.Inventory
 	return each(t.guest, t.units, func(u Restorer) error { return dec.Decode(u) })
+}
+
+// Decode gives units what a source has saved, without a restore.
+func Decode(g *Guest, units []Unit, image []byte) error {
+	return (&Target{guest: g, known: units}).decode(image)
 }
 
 // Has tells whether the source has sent a unit.

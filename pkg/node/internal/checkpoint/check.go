@@ -123,6 +123,18 @@ func (e *Engine) TryImages(c cluster.Container, images, scratch string) error {
 	return err
 }
 
+// CheckSaved tells why the processes with this [carry.Image] can no longer be restored. The container may run.
+func (e *Engine) CheckSaved(c cluster.Container, image []byte) error {
+	bound := new(files.Bound)
+	units := slices.DeleteFunc(e.units(nil), func(u carry.Unit) bool { return u.Name() == bound.Name() })
+	g := &carry.Guest{Container: c, Features: criu.Features(e.cfg.CRIU)}
+	defer g.Close()
+	if err := carry.Decode(g, append(units, bound), image); err != nil {
+		return err
+	}
+	return bound.Restore(g, carry.Mounted)
+}
+
 func checkImages(b *sandbox.Box, dir string) error {
 	return imagecheck.Check(os.DirFS(dir), b.Allowed(), devicesImage, tmpfsImage, carry.Image, leftFile)
 }

@@ -89,6 +89,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&files.MappedLocks{},
 		&files.Locks{},
 		&files.Unlinked{},
+		&files.Bound{}, // after Unlinked, which renames files in the images
 		files.NFSAccess{},
 		&files.UnnamedAttributes{},
 		&files.Tmpfs{},
@@ -113,7 +114,8 @@ func isLate(u carry.Unit) bool {
 	switch u.(type) {
 	case *audit.Unit, *mounts.Unit, *tasks.Settings, *sockets.Options, *descriptors.Owners, *descriptors.MemfdTimes, *descriptors.Epoll, *sockets.Queues,
 		*sockets.Errors, *tcp.Failed, *tcp.Unowned, *firewall.Unit, *firewall.Lists, *flowsUnit, *tcp.Lock, *ipc.SystemV, *lastpid.Unit, *files.Listings,
-		*files.Locks, *files.ServiceDirs, *files.Unlinked, *files.UnnamedAttributes, *files.Tmpfs, *files.Times, *files.LinkWatches, *files.Inotify:
+		*files.Locks, *files.ServiceDirs, *files.Unlinked, *files.UnnamedAttributes, *files.Tmpfs, *files.Times, *files.LinkWatches, *files.Inotify,
+		*files.Bound:
 		return true
 	}
 	return false
@@ -161,8 +163,10 @@ func (u sharedWaiter) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
 func (e *Engine) dumpUnits(b *sandbox.Box, saved bool) []carry.Unit {
 	all := slices.DeleteFunc(e.units(b), func(u carry.Unit) bool {
 		_, shared := u.(sharedUnit)
-		_, flows := u.(*flowsUnit) // saved ones would outlive the rules that have let them begin
-		return shared || flows && (saved || len(b.Spec.Net.SecurityGroups) == 0)
+		_, flows := u.(*flowsUnit)   // saved ones would outlive the rules that have let them begin
+		_, bound := u.(*files.Bound) // an earlier agent would not restore what is saved with it
+		return shared || flows && (saved || len(b.Spec.Net.SecurityGroups) == 0) ||
+			bound && (len(b.Spec.Binds) == 0 || saved && e.boxes.AgentsFormat() < cluster.Format6)
 	})
 	if saved {
 		return all

@@ -23,7 +23,8 @@ var (
 	SignalActions = Field{3, 15}
 	ThreadCgroups = Field{5, 16}
 
-	Inotify = Field{13}
+	RegularFile = Field{3}
+	Inotify     = Field{13}
 
 	Mappings = Field{14}
 )

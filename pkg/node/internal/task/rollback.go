@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/swap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -84,14 +85,20 @@ var errSwapPending = errors.New("its files could not be replaced; the node's age
 func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) error {
 	name := cluster.MemoryFile(snap.ID)
 	progress := func(done, total uint64) { t.Progress("verifying memory", done, total) }
+	var carried []byte
 	err := t.readSnapshotFile(t.c, name, progress, func(in *backup.Reader) error {
 		if err := t.canResume(ctx, t.c, in.Manifest); err != nil {
 			return fmt.Errorf("%w; --no-memory restores only its files", err)
 		}
 		for ctx.Err() == nil {
-			if _, err := in.Next(backup.MemoryTree); err == io.EOF {
+			h, err := in.Next(backup.MemoryTree)
+			if err == io.EOF {
 				return nil
-			} else if err != nil {
+			}
+			if err == nil && filepath.Base(h.Name) == carry.Image {
+				carried, err = io.ReadAll(in)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -99,6 +106,11 @@ func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) error {
 	})
 	if err != nil {
 		return err
+	}
+	if carried != nil {
+		if err := t.checkpoints.CheckSaved(t.c, carried); err != nil {
+			return fmt.Errorf("%w; --no-memory restores only its files", err)
+		}
 	}
 	dir, err := t.snapshotDir(t.c)
 	if err != nil {

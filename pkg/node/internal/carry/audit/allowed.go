@@ -66,6 +66,7 @@ var allowances = []allowance{
 	{fields: "smaps/path", only: removedSegment, when: "of a removed System V segment", reason: "The name shows the key that it had."},
 	{fields: "fcntl/F_GETPIPE_SZ", only: overfull, when: "of a pipe that `splice` has filled beyond its size", reason: "**It grows**, since a restore fills it page by page."},
 	{fields: "fd/owner", only: inProc, when: "of a file in `/proc`", reason: "The kernel derives it from the process at each lookup."},
+	{fields: "*/size */mtime */links */mode */owner */bound", only: inBindMount, when: "of a file in a bind mount", reason: "Others may change it."},
 	{fields: "fd smaps/path exe", only: relinked, when: "a deleted name becomes another name of the file", reason: "The file is opened by the name that it still has."},
 	{fields: "fd smaps/path exe", only: temporaryName, when: "of an `O_TMPFILE` file", reason: "The kernel names it after its inode number."},
 	{fields: "fdinfo/flags/0200000 fdinfo/flags/020000000", only: namedSince, when: "`O_TMPFILE`, of a file that has got a name", reason: "It is opened by that name."},

@@ -44,7 +44,7 @@ func (*Unit) Name() string { return Name }
 
 // Seized implements [carry.Examiner].
 func (u *Unit) Seized(g *carry.Guest) (err error) {
-	if u.Source, u.Usual, err = read(g, u.host()); err == nil {
+	if u.Source, u.Usual, err = read(g, u.host(), nil); err == nil {
 		u.Network, err = readNetwork(g)
 	}
 	return uncarried(err)
@@ -55,7 +55,7 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Finished {
 		return nil
 	}
-	target, usual, err := read(g, u.host())
+	target, usual, err := read(g, u.host(), g.Container.Spec.Binds)
 	if err != nil {
 		return uncarried(err)
 	}

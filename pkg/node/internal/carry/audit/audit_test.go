@@ -97,7 +97,7 @@ func TestReadsAProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	look := func() Facts {
-		all, _, err := read(&carry.Guest{Init: pid}, Host{})
+		all, _, err := read(&carry.Guest{Init: pid}, Host{}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

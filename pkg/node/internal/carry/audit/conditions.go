@@ -22,6 +22,8 @@ func removed(d difference) bool { return d.is == absent }
 
 func zombie(d difference) bool { return d.source["stat/state"] == "Z" }
 
+func inBindMount(d difference) bool { return d.target[path.Dir(d.field)+"/bound"] != "" }
+
 func tunDevice(d difference) bool { _, ok := d.source["fdinfo/iff"]; return ok }
 
 func overfull(d difference) bool {

@@ -73,6 +73,9 @@ func (r *reader) readLink(s subject, field, path, name string) (st unix.Stat_t) 
 	r.name(inode{ino: st.Ino}, name)
 	s.set(field+"/mode", strconv.FormatUint(uint64(st.Mode), 8))
 	s.set(field+"/owner", []uint32{st.Uid, st.Gid})
+	if at := new(unix.Statx_t); len(r.binds) > 0 && unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_MNT_ID, at) == nil && r.bound[fmt.Sprint(at.Mnt_id)] {
+		s.set(field+"/bound", "yes")
+	}
 	var fs unix.Statfs_t
 	virtual := unix.Statfs(path, &fs) == nil && slices.Contains(generated, uint32(fs.Type))
 	switch st.Mode & unix.S_IFMT {

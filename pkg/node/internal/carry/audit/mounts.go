@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
@@ -85,6 +86,7 @@ func (r *reader) readMount(m mount, name string) {
 		s.set("mountinfo/"+kind, r.name(group(id), name))
 	}
 	if point, below, ok := r.providedPart(m); ok { // what is behind that is the host's business
+		r.bound[m.id] = slices.ContainsFunc(r.binds, func(b cluster.Bind) bool { return b.MountPoint == point })
 		if inKernelFS(point) { // the hosts may have different ones, which all show the same
 			point = cover
 		}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
@@ -28,7 +29,9 @@ type reader struct {
 	shared   map[int][]holder
 	mounts   map[string]string // names by mount id
 	provided []mount           // see Host.Provided
-	later    []func()          // what refers to objects that may not have their names yet
+	binds    []cluster.Bind
+	bound    map[string]bool // the ids of the mounts that show a part of those
+	later    []func()        // what refers to objects that may not have their names yet
 }
 
 func newReader(g *carry.Guest, host Host) *reader {
@@ -37,12 +40,14 @@ func newReader(g *carry.Guest, host Host) *reader {
 		host.CPUs = strings.TrimSpace(online)
 	}
 	r := &reader{guest: g, host: host, facts: Facts{}, names: map[any]string{}, shared: map[int][]holder{}, mounts: map[string]string{}}
-	r.mapped = map[[3]string]inode{}
+	r.mapped, r.bound = map[[3]string]inode{}, map[string]bool{}
 	return r
 }
 
-func read(g *carry.Guest, host Host) (Facts, Usual, error) {
+// read marks the files in binds. Only the target does that: an earlier agent would take the source's marks for differences.
+func read(g *carry.Guest, host Host, binds []cluster.Bind) (Facts, Usual, error) {
 	r := newReader(g, host)
+	r.binds = binds
 	threads, err := r.findThreads()
 	if err != nil {
 		return nil, Usual{}, err

@@ -1,0 +1,98 @@
+package fidelity
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+)
+
+// newBound is a guest with a directory of the host at /host. Its one process runs program. It reads log and, through a second mount,
+// sub/log, and appends to out.
+func newBound(t *testing.T, program string) (g *guest, dir string) {
+	dir = t.TempDir()
+	harness.Check(t, os.Chmod(dir, 0o777))
+	g = newQuietGuest(t, "--bind="+dir+":/host,shared")
+	g.sh(`cd /host; mkdir sub /again; mount --bind sub /again; echo old >log; echo old >sub/log; cp /bin/busybox sleep
+		setsid ` + program + ` 9999 3<log 4</again/log 5>>out </dev/null >/dev/null 2>&1 &
+		until grep -qx sleep /proc/$!/comm; do :; done; echo $! >/pid`)
+	return g, dir
+}
+
+func appendTo(t *testing.T, names ...string) {
+	for _, name := range names {
+		f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
+		harness.Check(t, err)
+		_, err = f.WriteString("more\n")
+		info, _ := f.Stat()
+		harness.Check(t, errors.Join(err, f.Chmod(info.Mode()^0o020), f.Close()))
+	}
+}
+
+// replace puts a file of the same size in the place of one.
+func replace(t *testing.T, name string) (undo func()) {
+	harness.Check(t, errors.Join(os.Rename(name, name+".1"), os.WriteFile(name, []byte("new\n"), 0o644)))
+	return func() { harness.Check(t, os.Rename(name+".1", name)) }
+}
+
+func TestOthersChangeFilesInBindMounts(t *testing.T) {
+	g, dir := newBound(t, "/bin/sleep") // one from the bind mount would have no twins
+	change := func() { appendTo(t, dir+"/log", dir+"/sub/log", dir+"/out") }
+	for standby, at := range map[string]failpoint.Point{"--standby=false": failpoint.TargetRestore.Before(), "--standby": twinsUpdate.Before()} {
+		if r := g.migrateAt(g.destination, at, failpoint.Hold, change, standby, "--audit"); r.Code != 0 {
+			t.Fatalf("%s: %+v", standby, r)
+		}
+		g.node, g.destination = g.destination, g.node
+		if stats := g.lastMigration().Stats; standby == "--standby" && stats.Twins == 0 {
+			t.Errorf("no twins: %s", stats.NoTwins)
+		}
+	}
+	g.must("snapshot", "create", g.name, "before", "--memory")
+	g.must("suspend", g.name)
+	change()
+	replace(t, dir+"/out")
+	g.must("resume", g.name)
+	g.must("snapshot", "restore", g.name, "before", "--yes")
+	if got := g.sh("cat /proc/$(cat /pid)/fd/3"); strings.Count(got, "more") != 3 {
+		t.Errorf("it reads %q", got)
+	}
+}
+
+func TestOthersReplaceFilesInBindMounts(t *testing.T) {
+	g, dir := newBound(t, "/host/sleep")
+	says := func(got, want string) {
+		t.Helper()
+		if !strings.Contains(got, want) {
+			t.Fatalf("%s, want %q", got, want)
+		}
+	}
+	var undo func()
+	r := g.migrateAt(g.destination, failpoint.TargetRestore.Before(), failpoint.Hold, func() { undo = replace(t, dir+"/log") }, "--standby=false")
+	says(r.Stderr, `"/host/log", which was replaced`)
+	undo()
+	g.must("check", g.name)
+
+	g.must("snapshot", "create", g.name, "before", "--memory")
+	g.sh("echo precious >/dev/shm/state")
+	undo = replace(t, dir+"/sub/log")
+	says(g.fails("snapshot", "restore", g.name, "before", "--yes"), `"/host/sub/log", which was replaced`)
+	says(g.sh("cat /dev/shm/state"), "precious")
+	undo()
+
+	g.must("suspend", g.name)
+	undo = replace(t, dir+"/log")
+	says(g.fails("resume", g.name), `"/host/log", which was replaced`)
+	harness.Check(t, os.Remove(dir+"/log"))
+	says(g.fails("resume", g.name), `"/host/log", which was removed`)
+	undo()
+	program, err := os.Stat(dir + "/sleep")
+	harness.Check(t, err)
+	appendTo(t, dir+"/sleep")
+	says(g.fails("resume", g.name), `"/host/sleep", which was rewritten`)
+	harness.Check(t, os.Truncate(dir+"/sleep", program.Size()))
+	g.must("resume", g.name)
+	says(g.sh("cat /proc/$(cat /pid)/fd/3"), "old")
+}
