@@ -202,7 +202,7 @@ func forgetTransit(n cluster.NetworkDef) error {
 
 // takeConnections replaces what the host tracks of a network: that is from an earlier turn as its gateway, or from bridged frames.
 func takeConnections(n cluster.NetworkDef, connections [][]byte) error {
-	_, err := dropConnections(func(f conntrack.Flow) bool { return transits(n, f) })
+	_, err := dropConnections(func(f conntrack.Flow) bool { return ofGateway(n, f) })
 	if len(connections) == 0 {
 		return nil
 	}
@@ -286,10 +286,10 @@ func (g *Gateways) Resign(h *Host, n cluster.NetworkDef) (connections [][]byte, 
 		return nil, err
 	}
 	if len(had) > 0 && n.NAT {
-		if dropped, err := dropConnections(func(f conntrack.Flow) bool { return transits(n, f) }); err == nil {
+		if dropped, err := dropConnections(func(f conntrack.Flow) bool { return ofGateway(n, f) }); err == nil {
 			connections = [][]byte{}
 			for _, e := range dropped {
-				if portable(n, e.Flow()) {
+				if f := e.Flow(); transits(n, f) && portable(n, f) {
 					connections = append(connections, e)
 				}
 			}

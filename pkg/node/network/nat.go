@@ -37,6 +37,9 @@ func familyOf(ip netip.Addr) string {
 	return "ip"
 }
 
+// fromPortMAC matches the frames that come from a [portMAC].
+const fromPortMAC = "ether saddr & ff:ff:00:00:00:00 == fe:ff:00:00:00:00"
+
 // natRules returns the rules of a network's gateway. lans names the device of each NAT address.
 func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 	r, table, bridge := ruleset{id: n.ID}, natTable(n.ID), deviceName(bridgePrefix, n.ID)
@@ -67,8 +70,12 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 	}
 	// Before the host's own NAT rules, of which the first that matches would decide.
 	chain("postrouting", "{ type nat hook postrouting priority 99; }")
+	chain("raw", "{ type filter hook prerouting priority -301; }")
 	for _, s := range n.Subnets {
 		family := familyOf(s.Prefix.Addr())
+		// A [Holder], here or on another node, puts back what this gateway has translated. br_netfilter would take that for a new
+		// connection which clashes with its own, and change its source port.
+		rule("raw", "iifname %q %s %s saddr != %s %[3]s daddr %[4]s %[3]s daddr != %[5]s notrack", bridge, fromPortMAC, family, s.Prefix, s.Gateway)
 		if nat := n.NATAddress(s.Prefix.Addr()); nat.IsValid() {
 			rule("postrouting", "%s saddr %s oifname %q snat %[1]s to %[4]s", family, s.Prefix, lans[nat], nat)
 			// The answer to a neighbour must come back through the gateway.
@@ -78,8 +85,7 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 	}
 	if len(n.NATAddresses) > 0 {
 		chain("ports", "")
-		chain("raw", "{ type filter hook prerouting priority -301; }") // see [gate.onBridge]
-		rule("raw", "iifname %q meta mark %d meta mark set 0 accept", bridge, markRouted)
+		rule("raw", "iifname %q meta mark %d meta mark set 0 accept", bridge, markRouted) // see [gate.onBridge]
 		chain("prerouting", "{ type nat hook prerouting priority -101; }")
 		// br_netfilter shows the frames of networks for which the host does not route. Translated here, they would be lost.
 		rule("prerouting", `iifname "%s*" fib saddr . iif oif missing accept`, bridgePrefix)
@@ -184,6 +190,13 @@ func transits(n cluster.NetworkDef, f conntrack.Flow) bool {
 	_, from := n.SubnetOf(f.Original.Source.Addr())
 	_, to := n.SubnetOf(f.Original.Destination.Addr())
 	return from && !to || slices.Contains(n.NATAddresses, f.Original.Destination.Addr())
+}
+
+// ofGateway tells whether an entry ends with a host's turn as the gateway. Besides those that transit, these are the ones in which
+// br_netfilter has changed a bridged frame's port: they would go on doing that.
+func ofGateway(n cluster.NetworkDef, f conntrack.Flow) bool {
+	_, to := n.SubnetOf(f.Original.Destination.Addr())
+	return transits(n, f) || to && f.SourceNAT && f.Reply.Destination.Addr() == f.Original.Source.Addr()
 }
 
 // portable tells whether a connection that passes can go on through another gateway: it depends on no address of this host.
