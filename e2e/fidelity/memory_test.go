@@ -18,6 +18,22 @@ func TestHugePagesAreNotForced(t *testing.T) {
 	g.finish(cases...)
 }
 
+func TestFreedMemoryIsNotChargedAgain(t *testing.T) {
+	for name, carry := range map[string]func(*guest){
+		"precopy":  func(g *guest) { g.migrate("--standby=false") },
+		"twins":    func(g *guest) { g.migrate("--standby") },
+		"stopcopy": func(g *guest) { g.migrate("--mode", "stopcopy") },
+		"suspend":  func(g *guest) { g.must("suspend", g.name); g.must("resume", g.name) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newGuest(t, "--ram", "512M")
+			g.start("lazily_freed")
+			carry(g)
+			g.finish("lazily_freed")
+		})
+	}
+}
+
 func TestSharingThatWouldBeLost(t *testing.T) {
 	g := newGuest(t, "--ram", "512M")
 	g.start("shared_among_siblings")

@@ -113,6 +113,20 @@ FIXTURE(shared_among_siblings)
 	CHECK(waitpid(-1, NULL, WNOHANG) == 0);
 }
 
+FIXTURE(lazily_freed)
+{
+	char usage[4096] = "", *p = map(128 * MIB, PROT_READ | PROT_WRITE);
+
+	memset(p, 1, 128 * MIB);
+	SYS(madvise(p, 128 * MIB, MADV_FREE));
+	memset(p + 64 * MIB, 2, 4 * MIB);
+	migration();
+	SYS(read(SYS(open("/proc/self/smaps_rollup", O_RDONLY)), usage, sizeof(usage) - 1));
+	CHECK(atol(strstr(usage, "Anonymous:") + 10) - atol(strstr(usage, "LazyFree:") + 9) < 32 * 1024);
+	for (long at = 64 * MIB; at < 68 * MIB; at++)
+		CHECK(p[at] == 2);
+}
+
 static void without_huge_pages(int whole_process)
 {
 	char usage[4096] = "";

@@ -41,6 +41,7 @@ func (m memoryAndSleepers) DumpAhead(ctx context.Context) {
 	if !hostconfig.DumpsAhead() && !s.standby || s.dump != nil || s.sleepers != nil || !s.has(ahead.Feature) || slices.Contains(turnedOff(), ahead.Feature) {
 		return
 	}
+	s.dropFreed(ctx)
 	begin, ended := time.Now(), make(chan *ahead.Sleepers, 1)
 	go func() {
 		sleepers, err := s.dumpAhead(ctx)

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,13 +14,16 @@ import (
 	"github.com/opencontainers/cgroups"
 	"github.com/opencontainers/runc/libcontainer"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/robust"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
@@ -98,11 +102,12 @@ func (s *Dumper) Close(ctx context.Context) error {
 }
 
 // CopyMemory begins to copy the memory of the container's processes while they run.
-func (s *Dumper) CopyMemory() (memory.Source, error) {
+func (s *Dumper) CopyMemory(ctx context.Context) (memory.Source, error) {
 	m, err := s.boxes.Cgroups().Manager(s.c)
 	if err != nil {
 		return nil, err
 	}
+	s.dropFreed(ctx)
 	tmpfs := s.ownTmpfs()
 	init := func() int {
 		tasks, _ := cgroup.Pids(m) // the round fails for that
@@ -112,6 +117,25 @@ func (s *Dumper) CopyMemory() (memory.Source, error) {
 	s.memory = memcopy.New(s.pids(m), files, s.cfg.MemoryOpener, s.log)
 	s.memory.Homes, s.memory.Prefills = func() map[uint32]memory.Segment { return tmpfs.homes(init()) }, s.targetPrepares()
 	return memoryAndSleepers{&rounds{Source: s.memory, look: s.turnToLook(s.c.CTID)}, s}, nil
+}
+
+// dropFreed comes before each step that takes memory, while the container runs: see [mappings.DropFreed].
+func (s *Dumper) dropFreed(ctx context.Context) {
+	m, err := s.boxes.Cgroups().Manager(s.c)
+	if err != nil || s.frozen.Load() != nil {
+		return
+	}
+	all, _ := cgroup.Pids(m) // the step fails for that
+	all = slices.DeleteFunc(all, func(pid int) bool { return asleep.Of(pid) != nil })
+	err = wait.DoOrLeave(ctx, func() (failed error) {
+		for i := 0; i < len(all) && ctx.Err() == nil; i++ {
+			failed = cmp.Or(failed, mappings.DropFreed(ctx, all[i]))
+		}
+		return failed
+	})
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("memory that was freed with MADV_FREE will count as used", "err", err)
+	}
 }
 
 func (s *Dumper) targetPrepares() bool {
@@ -165,6 +189,7 @@ func (s *Dumper) armUnits(ctx context.Context, b *sandbox.Box) (err error) {
 		}
 	}
 	if s.carry == nil {
+		s.dropFreed(ctx)
 		g := s.guest(b, func(v storage.Volume) bool { return s.InPlace || stableUnless(s.NewInodes)(v) })
 		identify(ctx, g, b, s.forecast)
 		g.SleepersImages, g.Pids = s.sleepers.Dir(), s.pids(b.Cgroups)

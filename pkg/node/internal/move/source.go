@@ -73,8 +73,8 @@ func (e *Engine) Preview(ctx context.Context, a migrate.Attempt) ([]byte, error)
 }
 
 // CopyMemory implements [migrate.SourceEngine].
-func (e *Engine) CopyMemory(_ context.Context, a migrate.Attempt) (memory.Source, error) {
-	return e.source(a).CopyMemory()
+func (e *Engine) CopyMemory(ctx context.Context, a migrate.Attempt) (memory.Source, error) {
+	return e.source(a).CopyMemory(ctx)
 }
 
 // ReadMemory implements [migrate.SourceEngine].
