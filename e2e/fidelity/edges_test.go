@@ -1,6 +1,7 @@
 package fidelity
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -76,4 +77,22 @@ func TestSocketTypeAndGroup(t *testing.T) {
 	g.start("socket_type_and_group")
 	g.migrate()
 	g.finish("socket_type_and_group")
+}
+
+// The log is rotated at 1 MiB, so the line is in its older file.
+func TestConsoleLogMovesWhole(t *testing.T) {
+	g := newQuietGuest(t)
+	g.sh("{ yes 0123456789abcde | head -c 900000; echo; echo before-rotation; yes 0123456789abcde | head -c 150000; echo; echo after-rotation; } >/dev/console")
+	harness.Await(t, t.Context(), "the last line", func() error {
+		if !strings.Contains(g.must("console", g.name), "after-rotation") {
+			return errors.New("it is not logged")
+		}
+		return nil
+	})
+	for _, way := range []string{"--standby=false", "--standby", "--mode=restart"} {
+		g.migrate(way)
+		if out := g.must("console", g.name, "--tail", "1M"); !strings.Contains(out, "before-rotation") || !strings.Contains(out, "after-rotation") {
+			t.Fatalf("%s: %d bytes of the log have arrived", way, len(out))
+		}
+	}
 }

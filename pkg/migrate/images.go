@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/internal/consolelog"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -23,7 +24,7 @@ import (
 const (
 	chunkSize  = 256 << 10
 	maxImages  = 1 << 16 // files in an attempt
-	maxConsole = 1 << 20 // bytes of the console's log that travel
+	maxConsole = 1 << 20 // bytes of each file of the console's log that travel
 	consoleLog = "console.log"
 )
 
@@ -219,7 +220,7 @@ func (r *fileReceiver) close() {
 
 func (r *fileReceiver) open(f *vzpb.TransferFile) error {
 	dir := r.dirs[f.Set]
-	if r.f != nil || dir == nil || !fileName.MatchString(f.Name) || f.Set == SetConsole && f.Name != consoleLog {
+	if r.f != nil || dir == nil || !fileName.MatchString(f.Name) || f.Set == SetConsole && f.Name != consoleLog && f.Name != consoleLog+consolelog.Rotated {
 		return fmt.Errorf("unexpected file %q of set %q", f.Name, f.Set)
 	}
 	if len(r.files) >= maxImages {

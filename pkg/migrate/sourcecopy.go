@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/internal/caution"
+	"github.com/vzcluster/vzcluster/pkg/internal/consolelog"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -384,12 +386,18 @@ func (s *Source) ship(ctx context.Context, dir string, purpose vzpb.TransferDump
 		s.stats.ImageBytes += f.Size
 	}
 	if log := s.cfg.Engine.ConsoleLog(s.attempt); log != "" {
-		f, err := out.file(ctx, filepath.Clean(log), SetConsole, consoleLog, maxConsole)
-		switch {
-		case err == nil:
-			files = append(files, f)
-		case !errors.Is(err, os.ErrNotExist):
-			return "", fmt.Errorf("transfer: %w", err)
+		suffixes := []string{""}
+		if slices.Contains(s.out.Carries(), consolelog.Word) {
+			suffixes = []string{consolelog.Rotated, ""}
+		}
+		for _, suffix := range suffixes {
+			f, err := out.file(ctx, filepath.Clean(log)+suffix, SetConsole, consoleLog+suffix, maxConsole)
+			switch {
+			case err == nil:
+				files = append(files, f)
+			case !errors.Is(err, os.ErrNotExist):
+				return "", fmt.Errorf("transfer: %w", err)
+			}
 		}
 	}
 	if err := out.flush(); err != nil {

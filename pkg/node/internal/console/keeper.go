@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/consolelog"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -24,7 +25,7 @@ const (
 	opDetach = "detach"
 
 	LogLimit = 1 << 20 // bytes of one file; there are two
-	rotated  = ".1"
+	rotated  = consolelog.Rotated
 
 	keeperPatience = 15 * time.Second // a keeper that nobody asks for anything goes away
 )

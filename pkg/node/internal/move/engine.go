@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/consolelog"
 	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
@@ -161,7 +162,7 @@ func (e *Engine) MemoryUsed(a migrate.Attempt) (uint64, error) {
 }
 
 // Carries implements [migrate.Carrier].
-func (e *Engine) Carries() []string { return e.checkpoints.Carries() }
+func (e *Engine) Carries() []string { return append(e.checkpoints.Carries(), consolelog.Word) }
 
 // nothing is an empty directory: what is copied of a root that both hosts reach.
 func (e *Engine) nothing() string { return filepath.Join(e.cfg.RunDir, "nothing") }

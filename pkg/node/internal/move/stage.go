@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/consolelog"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
@@ -117,6 +118,17 @@ func (e *Engine) ImportConsoleLog(_ context.Context, a migrate.Attempt, file str
 	if err := os.MkdirAll(filepath.Dir(to), 0o750); err != nil {
 		return fmt.Errorf("import console log: %w", err)
 	}
+	err := moveLog(file+consolelog.Rotated, to+consolelog.Rotated)
+	if err == nil || errors.Is(err, os.ErrNotExist) {
+		err = moveLog(file, to)
+	}
+	if err != nil {
+		return fmt.Errorf("import console log: %w", err)
+	}
+	return nil
+}
+
+func moveLog(file, to string) error {
 	err := os.Rename(file, to)
 	if errors.Is(err, unix.EXDEV) {
 		var b []byte
@@ -124,10 +136,7 @@ func (e *Engine) ImportConsoleLog(_ context.Context, a migrate.Attempt, file str
 			err = errors.Join(durable.WriteFile(to, b, 0o640), os.Remove(file))
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("import console log: %w", err)
-	}
-	return nil
+	return err
 }
 
 // AddFormer implements [migrate.TargetEngine].
