@@ -32,32 +32,42 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		return err
 	}
 	before := rec
+	// The epoch must not wait for a change that may fail, or no later order would be carried out. It is durable before shared storage is touched.
+	if rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch; rec.Epoch != before.Epoch {
+		if err := r.copies.Record(ctx, rec); err != nil {
+			return err
+		}
+	}
 	_, st, _, err := r.boxes.Running(c.CTID)
 	if err != nil {
 		return err
 	}
 	var b *sandbox.Box
+	var refused, failure error
 	if st != libcontainer.Stopped {
-		if b, err = r.boxes.RunningBox(c); err == nil {
-			err = b.SetLimits(before.Spec)
-		}
-		if err != nil {
+		if b, err = r.boxes.RunningBox(c); err != nil {
 			return err
 		}
+		refused = b.SetLimits()
+	}
+	if refused != nil {
+		if c.DiskBefore != nil || c.AttachmentsBefore != nil { // the masters take that back, and order the rest again
+			return refused
+		}
+		// All else is applied with the memory that it has.
+		s, was := &c.Spec, before.Spec.Spec
+		s.Resources.MemoryBytes, s.Unlimited.Memory, s.SwapBytes = was.Resources.MemoryBytes, was.Unlimited.Memory, was.SwapBytes
+		c.SpecGen = before.SpecGen
+		b.Container = c
+		failure = b.SetLimits()
 	}
 	if c.AttachmentsBefore != nil || !before.Spec.Spec.Attachments().Equal(c.Spec.Attachments()) {
-		// The epoch must not wait for a change that may fail, and is durable before shared storage is touched.
-		rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
-		if err := r.copies.Record(ctx, rec); err != nil {
-			return err
-		}
 		if err := r.changeAttachments(ctx, c, b == nil); err != nil {
 			return err
 		}
 	}
 	if old := rec.Spec.Spec.Disk(); c.DiskBefore != nil || old != c.Spec.Disk() {
-		// The epoch must not wait for a change that may fail. SpecGen does, so that a next agent finishes it.
-		rec.Epoch, rec.Spec = c.Epoch, c
+		rec.Spec = c // SpecGen waits, so that a next agent finishes it
 		if err := r.copies.Record(ctx, rec); err != nil {
 			return err
 		}
@@ -65,20 +75,13 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 			return err
 		}
 	}
-	rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
-	if c.Spec.SharedStorage() != "" && rec.Epoch != before.Epoch { // the epoch is durable and the disk ours before its files are changed
-		if err := r.copies.Record(ctx, rec); err != nil {
-			return err
-		}
-	}
 	if err := r.copies.Claim(ctx, c); err != nil {
 		return err
 	}
-	// A failure here is the guest's or the network's. It must not keep the epoch back, or no later order would be carried out.
-	failure := r.update(ctx, before.Spec, c, b)
-	if failure == nil {
+	if failure = errors.Join(failure, r.update(ctx, before.Spec, c, b)); failure == nil {
 		rec.SpecGen, rec.Spec = c.SpecGen, c
 	}
+	failure = errors.Join(refused, failure)
 	if err := r.copies.Record(ctx, rec); err != nil {
 		return err
 	}

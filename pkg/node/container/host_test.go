@@ -49,3 +49,38 @@ func TestMemoryLimitBelowUsageIsRefused(t *testing.T) {
 		t.Errorf("err = %v, copy = %+v", err, h.copyOf("101"))
 	}
 }
+
+// The agent repeats Apply, and does nothing else, until the epoch is recorded.
+func TestRefusedLimitHoldsNothingElseBack(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	h.sh("101", "dd if=/dev/zero of=/dev/shm/fill bs=1M count=24")
+	first := c.Spec
+	c.Spec.Resources.MemoryBytes, c.Spec.NumProc, c.Spec.Hostname, c.SpecGen, c.Epoch = 16<<20, 77, "new", 2, 2
+	if err := h.r.Apply(t.Context(), c); err == nil {
+		t.Fatal("the limit was accepted")
+	}
+	inForce := func() string {
+		got := h.copyOf("101")
+		return fmt.Sprintf("epoch %d, parameters %d: %s %s %s", got.Epoch, got.SpecGen, h.sh("101", "hostname"),
+			h.limit(c, "pids/pids.max", "pids.max"), h.limit(c, "memory/memory.limit_in_bytes", "memory.max"))
+	}
+	if got, want := inForce(), "epoch 2, parameters 1: new 77 67108864"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+
+	// The masters take a change of the disk back if the order fails, so it is not begun.
+	c.DiskBefore = new(c.Spec.Disk())
+	c.Spec.Resources.DiskBytes, c.SpecGen, c.Epoch = 2<<30, 3, 3
+	err := h.r.Apply(t.Context(), c)
+	if rec, _, _ := h.r.copies.Held("101"); err == nil || rec.Epoch != 3 || rec.Spec.Spec.Disk() != *c.DiskBefore {
+		t.Errorf("with a larger disk: %v, %+v", err, rec)
+	}
+
+	c.Spec, c.DiskBefore, c.SpecGen = first, nil, 4
+	h.must(h.r.Apply(t.Context(), c))
+	if got, want := inForce(), "epoch 3, parameters 4: bb101.test 4096 67108864"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

@@ -35,8 +35,8 @@ func (b *Box) disks() []string {
 	return storage.DisksOf(b.Volumes)
 }
 
-// SetLimits changes the limits of a running container. It comes before [Box.Update]: a limit that is refused leaves all as it was.
-func (b *Box) SetLimits(old cluster.Container) error {
+// SetLimits changes a running container's limits of CPU time, memory and processes: all of them, or none.
+func (b *Box) SetLimits() error {
 	r := b.host
 	lc, err := libcontainer.Load(r.StateRoot(), b.CTID)
 	if err != nil {
@@ -48,18 +48,12 @@ func (b *Box) SetLimits(old cluster.Container) error {
 	if err := cgroup.ReclaimTo(r.cgroups.TaskPath(b.Container), cg.Resources.Memory); err != nil {
 		return err
 	}
-	if err := lc.Set(cfg); err != nil {
-		return err
-	}
-	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, old.Spec, b.disks)
+	return lc.Set(cfg)
 }
 
-// update extends the limits to the disks of new volumes, which [Box.SetLimits] comes too early for.
+// update sets the limits that name CPUs and disks, also those of new volumes. For the others see [Box.SetLimits].
 func (limits) update(_ context.Context, b *Box, old cluster.Container) error {
-	if old.Spec.Attachments().Equal(b.Spec.Attachments()) {
-		return nil
-	}
-	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, b.Spec, b.disks)
+	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, old.Spec, b.disks)
 }
 
 func (r limits) tearDown(ctid string) error {
