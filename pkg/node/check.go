@@ -144,8 +144,7 @@ func (a *Agent) awaitSpec(ctx context.Context, ctid string, gen uint64) error {
 	defer cancel()
 	for {
 		a.mu.Lock()
-		c, have := a.liveCopy(ctid)
-		pending := have && c.State == cluster.CopyRunning && c.SpecGen < gen && !a.failed(ctid, orderSpec, gen)
+		pending := a.specPending(ctid, gen)
 		a.mu.Unlock()
 		if !pending {
 			return nil
@@ -154,4 +153,10 @@ func (a *Agent) awaitSpec(ctx context.Context, ctid string, gen uint64) error {
 			return status.Errorf(codes.Aborted, "the last change of container %s is not applied yet", ctid)
 		}
 	}
+}
+
+// specPending tells whether a change of a running container's parameters has yet to be tried. Called with mu held.
+func (a *Agent) specPending(ctid string, gen uint64) bool {
+	c, have := a.liveCopy(ctid)
+	return have && c.State == cluster.CopyRunning && c.SpecGen < gen && !a.failed(ctid, orderSpec, gen)
 }

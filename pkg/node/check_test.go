@@ -2,8 +2,10 @@ package node_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -51,6 +53,43 @@ func TestCheckWaitsForTheLastChange(t *testing.T) {
 				r, err := clientAs(t, w, identitytest.Master("m1")).Check(w.ctx, &vzpb.NodeCheckRequest{Ctid: "101", SpecGen: 2})
 				if got := fmt.Sprint(string(r.GetJson()), err); !strings.Contains(got, c.want) {
 					t.Errorf("%s; want %q", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+// A change that comes in one directive with a migration is tried first: the source refuses limits that are not in force.
+func TestMigrationWaitsForTheLastChange(t *testing.T) {
+	for name, apply := range map[string]error{"applied": nil, "failed": errors.New("no")} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				rt := nodetest.New("n1", t.TempDir())
+				rt.Put(node.Copy{CTID: "101", Epoch: 1, SpecGen: 1, RunGen: 1, State: cluster.CopyRunning}, "x")
+				var tried, early atomic.Bool
+				rt.Hook = func(_ context.Context, call, _ string) error {
+					switch call {
+					case "Apply":
+						tried.Store(true)
+						return apply
+					case "Preflight":
+						early.Store(!tried.Load())
+					}
+					return nil
+				}
+				l := newLeader(w, "m1:7700")
+				w.agent("n1", t.TempDir(), rt, "m1:7700")
+				settle()
+				c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, SpecGen: 2, RunGen: 1, State: cluster.ContainerRunning, Want: cluster.WantRunning, Migration: "5"}
+				m, _ := json.Marshal(cluster.Migration{ID: "5", CTID: "101", Source: "n1", Target: "n2", Epoch: 1, Phase: cluster.PhasePrepare})
+				raw, _ := json.Marshal(c)
+				l.set(func(d *vzpb.Directive) {
+					d.Containers = []*vzpb.Assignment{assignment(c, false)}
+					d.Migrations = []*vzpb.MigrationAssignment{{Id: "5", Role: "source", Json: m, ContainerJson: raw, PeerAddr: "n2:7710"}}
+				})
+				settle()
+				if calls := rt.Calls(); early.Load() || !slices.Contains(calls, "Preflight 101") {
+					t.Errorf("checked before the change: %t; calls: %v", early.Load(), calls)
 				}
 			})
 		})

@@ -139,6 +139,9 @@ func (a *Agent) startMigrations() {
 		if node != a.cfg.Name {
 			continue
 		}
+		if w, ok := a.wanted[m.CTID]; ok && d.role == migrate.RoleSource && a.specPending(m.CTID, w.c.SpecGen) {
+			continue // the target restores with those parameters, so they have to be in force here
+		}
 		begin := migrate.Begin{Role: d.role, Attempt: migrate.Attempt{ID: id, Epoch: m.Epoch, Container: c, Storage: m.Storage, Audit: m.Audit, Standby: m.Standby}}
 		mg := &migration{begin: begin, latest: &d}
 		a.workers.add(mg)

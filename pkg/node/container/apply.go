@@ -50,11 +50,12 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		}
 		refused = b.SetLimits()
 	}
-	if refused != nil {
+	if rec.Refused = nil; refused != nil {
 		if c.DiskBefore != nil || c.AttachmentsBefore != nil { // the masters take that back, and order the rest again
 			return refused
 		}
 		// All else is applied with the memory that it has.
+		rec.Refused = new(c.Spec)
 		s, was := &c.Spec, before.Spec.Spec
 		s.Resources.MemoryBytes, s.Unlimited.Memory, s.SwapBytes = was.Resources.MemoryBytes, was.Unlimited.Memory, was.SwapBytes
 		c.SpecGen = before.SpecGen

@@ -28,6 +28,9 @@ func (r *Runtime) Blockers(ctx context.Context, ctid string) (cluster.Blockers, 
 	if _, st, _, err := r.boxes.Running(ctid); err != nil || st == libcontainer.Stopped { // then no volume is to be mounted
 		return nil, cmp.Or(err, ErrNotRunning)
 	}
+	if rec.Refused != nil { // a migration goes by what was ordered
+		rec.Spec.Spec = *rec.Refused
+	}
 	var ofProcesses, ofFiles cluster.Blockers
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {

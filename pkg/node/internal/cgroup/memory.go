@@ -96,6 +96,36 @@ func ReclaimTo(cgroup string, limit int64) error {
 	}
 }
 
+// MemoryLimitInForce tells whether a container can have no more memory than its spec allows.
+func MemoryLimitInForce(m cgroups.Manager, s cluster.Spec) (bool, error) {
+	for _, l := range memoryLimits(m, Resources(s)) {
+		if has, err := fscommon.GetCgroupParamUint(l.dir, l.file); err != nil || has > uint64(l.value) {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// limit is a file of a cgroup, and the value that a spec gives it.
+type limit struct {
+	dir, file string
+	value     int64
+}
+
+// memoryLimits lists those that the kernel refuses to set below the usage, in the order in which they are raised.
+func memoryLimits(m cgroups.Manager, res *cgroups.Resources) []limit {
+	dir := MemoryDir(m)
+	switch {
+	case res.Memory <= 0:
+		return nil
+	case cgroups.IsCgroup2UnifiedMode():
+		return []limit{{dir, "memory.max", res.Memory}}
+	case res.MemorySwap > 0: // it must never be the lower one
+		return []limit{{dir, "memory.memsw.limit_in_bytes", res.MemorySwap}, {dir, "memory.limit_in_bytes", res.Memory}}
+	}
+	return []limit{{dir, "memory.limit_in_bytes", res.Memory}}
+}
+
 // SwapAccounting tells whether this kernel can limit swap.
 var SwapAccounting = sync.OnceValue(func() bool {
 	if !cgroups.IsCgroup2UnifiedMode() {
@@ -118,25 +148,14 @@ var SwapAccounting = sync.OnceValue(func() bool {
 // fails if the container does not fit.
 func (t *Tree) AddHeadroom(c cluster.Container, m cgroups.Manager, n int64) (end func() error, err error) {
 	res := Resources(c.Spec)
-	type limit struct {
-		dir, file  string
-		value, add int64
-	}
-	// Each copy has CRIU's tables of all processes.
-	memory, bytes := MemoryDir(m), 16<<20+n*(1<<20+n<<11)
-	limits := []limit{{cmp.Or(m.Path("pids"), m.Path("")), "pids.max", *res.PidsLimit, min(n+64, maxPids-*res.PidsLimit)}}
-	switch {
-	case res.Memory <= 0:
-	case cgroups.IsCgroup2UnifiedMode():
-		limits = append(limits, limit{memory, "memory.max", res.Memory, bytes})
-	case res.MemorySwap > 0: // it must never be the lower one
-		limits = append(limits, limit{memory, "memory.memsw.limit_in_bytes", res.MemorySwap, bytes})
-		fallthrough
-	default:
-		limits = append(limits, limit{memory, "memory.limit_in_bytes", res.Memory, bytes})
-	}
+	pids := limit{cmp.Or(m.Path("pids"), m.Path("")), "pids.max", *res.PidsLimit}
+	limits := append([]limit{pids}, memoryLimits(m, res)...)
 	for _, l := range limits {
-		if err := cgroups.WriteFile(l.dir, l.file, strconv.FormatInt(l.value+l.add, 10)); err != nil {
+		add := 16<<20 + n*(1<<20+n<<11) // each copy has CRIU's tables of all processes
+		if l == pids {
+			add = min(n+64, maxPids-l.value)
+		}
+		if err := cgroups.WriteFile(l.dir, l.file, strconv.FormatInt(l.value+add, 10)); err != nil {
 			return nil, fmt.Errorf("make room for the restore: %w", err)
 		}
 	}

@@ -24,6 +24,8 @@ type Record struct {
 	RunGen  uint64            `json:"run_gen"`
 	SpecGen uint64            `json:"spec_gen"`
 	Spec    cluster.Container `json:"container"` // as last ordered
+	// Refused are the parameters of the last change if the running container did not fit their memory limit. Spec then has the former one.
+	Refused *cluster.Spec `json:"refused,omitempty"`
 	// Omitted says what its files did not get when it was made here. The masters keep that.
 	Omitted string `json:"omitted,omitempty"`
 	// Warning is about the last start or stop. The masters keep that too.

@@ -8,6 +8,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 )
@@ -54,6 +55,15 @@ func (b *Box) SetLimits() error {
 // update sets the limits that name CPUs and disks, also those of new volumes. For the others see [Box.SetLimits].
 func (limits) update(_ context.Context, b *Box, old cluster.Container) error {
 	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, old.Spec, b.disks)
+}
+
+// blockers finds a lower memory limit that was refused. A restore is under that limit, and what fits now may not fit at the freeze.
+func (limits) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
+	if ok, err := cgroup.MemoryLimitInForce(b.Cgroups, b.Spec); ok || err != nil {
+		return nil, err
+	}
+	return []cluster.Blocker{{Code: "memory", Reason: "the last change of its --ram or --swap is not in force, and it may not fit that limit",
+		Remedy: "raise the limit, free memory in it and set the limit again, or " + carry.RestartRemedy}}, nil
 }
 
 func (r limits) tearDown(ctid string) error {
