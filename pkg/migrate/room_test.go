@@ -82,3 +82,19 @@ func TestRoomForMemory(t *testing.T) {
 		})
 	}
 }
+
+// What was swapped out at the source comes into the target's memory, or into its swap.
+func TestMemoryHasToFitItsLimitAtTheTarget(t *testing.T) {
+	var host unix.Sysinfo_t
+	must(t, unix.Sysinfo(&host))
+	for reason, swap := range map[string]uint64{"--ram and --swap allow": 0, "free swap": cluster.MaxBytes} {
+		t.Run(reason, func(t *testing.T) {
+			s := newStage(t, func(s *stage) {
+				spec := &s.attempt.Container.Spec
+				spec.Resources.MemoryBytes, spec.SwapBytes = 16<<20, swap
+			})
+			s.src.Used.Store(32<<20 + min(swap, host.Totalswap*uint64(host.Unit)))
+			s.refused(reason)
+		})
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/internal/memfit"
 	"github.com/vzcluster/vzcluster/pkg/migrate/internal/haste"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
@@ -188,6 +189,9 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 	if t.live() {
 		const most = 1 << 60 // so that sums fit
 		all := min(open.Memory, most)
+		if err := memfit.Check(t.attempt.Container.Spec, all); err != nil {
+			return err
+		}
 		t.coming.Store(all)
 		t.preview.Store(&open.Preview)
 		store := t.memory.coming()

@@ -168,6 +168,25 @@ func TestHeldFramesAreDelivered(t *testing.T) {
 	}
 }
 
+// Memory that comes after the commit has to fit too, or the OOM killer would end what has just arrived.
+func TestLazyMemoryBeyondTheLimit(t *testing.T) {
+	l := newLAN(t, "debian-redis")
+	c := dial(t, redis)
+	c.alive()
+	l.a.must("exec", l.attempt(), argv("redis-cli", "eval", "for i = 1, 100 do redis.call('set', i, string.rep(i % 10, 2^20)) end", "0"))
+	a, d := l.frozen(false)
+	l.ship(l.a, l.b, d)
+	lower := a
+	lower.Container.Spec.Resources.MemoryBytes = 96 << 20
+	if _, err := l.b.try(Order{Op: "restore", A: lower, Dir: d, Lazy: true, Limit: time.Minute}); err == nil || !strings.Contains(err.Error(), "--ram and --swap allow") {
+		t.Errorf("100 MiB under a limit of 96: %v", err)
+	}
+	l.b.must("discard", a)
+	l.a.must("thaw", a)
+	c.alive()
+	l.nothingOnTarget(a)
+}
+
 func TestRestoreFromBrokenImages(t *testing.T) {
 	l := newLAN(t, "debian-redis")
 	c := dial(t, redis)

@@ -51,13 +51,25 @@ func MemoryUsed(m cgroups.Manager) (uint64, error) {
 	return ownMemory(string(stat)) + sys.ReadNumber(filepath.Join(dir, "memory.swap.current")), nil
 }
 
-// ownMemory is what a cgroup has that is on no disk, in bytes, by its memory.stat. v1 says so with and without what is below it, v2 only with that.
-func ownMemory(stat string) (sum uint64) {
+// SharedMemoryUsed is how many bytes of shared memory and tmpfs files a container has that are not swapped out.
+func SharedMemoryUsed(m cgroups.Manager) (uint64, error) {
+	stat, err := os.ReadFile(filepath.Join(MemoryDir(m), "memory.stat"))
+	all := parseStat(string(stat))
+	return max(all["shmem"], all["total_shmem"]), err
+}
+
+func parseStat(stat string) map[string]uint64 {
 	all := map[string]uint64{}
 	for line := range strings.Lines(stat) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		all[name] = sys.Number(value)
 	}
+	return all
+}
+
+// ownMemory is what a cgroup has that is on no disk, in bytes, by its memory.stat. v1 says so with and without what is below it, v2 only with that.
+func ownMemory(stat string) (sum uint64) {
+	all := parseStat(stat)
 	names := []string{"anon", "shmem"}
 	if _, v1 := all["total_rss"]; v1 {
 		names = []string{"total_rss", "total_shmem", "total_swap"}

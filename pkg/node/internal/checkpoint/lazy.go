@@ -12,9 +12,10 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/prefill"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/memfit"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
@@ -138,20 +139,32 @@ func (t *Restorer) endLazyPages() {
 	}
 }
 
-// postCopyFits checks that a held container stays within its limit when the rest of its memory has come. Pages that come after the commit
-// cannot be shared between processes. received are the images as they came, restored those that CRIU has read.
-func (t *Restorer) postCopyFits(received, restored string) error {
+// lazyFits checks that a held container stays within its limit when the rest of its memory has come. Pages that come after the commit
+// cannot be shared between processes. received are the images as they came; lazy returns the size of the rest.
+func (t *Restorer) lazyFits(received string, lazy func() (uint64, error)) error {
 	spec := t.c.Spec
-	if _, err := os.Stat(filepath.Join(received, leftFile)); err != nil || spec.Limits().MemoryBytes == 0 {
+	if !t.opts.GetLazyPages() || spec.Limits().MemoryBytes == 0 {
 		return nil
 	}
-	used, err := cgroup.MemoryUsed(t.box.Cgroups)
+	if !cgroup.SwapAccounting() {
+		spec.SwapBytes = cluster.MaxBytes
+	}
+	_, err := os.Stat(filepath.Join(received, leftFile))
+	postCopy := err == nil
+	measure := cgroup.MemoryUsed
+	if !postCopy { // of the private memory that is here, some is also listed as coming: see package inherit
+		measure = cgroup.SharedMemoryUsed
+	}
+	used, err := measure(t.box.Cgroups)
 	if err != nil {
 		return err
 	}
-	coming, err := mappings.LazyBytes(restored)
-	if err == nil && used+coming > spec.Resources.MemoryBytes+spec.SwapBytes {
-		err = fmt.Errorf("post-copy would duplicate copy-on-write memory to %d MiB, beyond the container's limit; use --mode precopy", (used+coming)>>20)
+	coming, err := lazy()
+	if err != nil {
+		return err
+	}
+	if err = memfit.Check(spec, used+coming); err != nil && postCopy {
+		err = fmt.Errorf("%w; post-copy duplicates copy-on-write memory, which --mode precopy avoids", err)
 	}
 	return err
 }

@@ -136,6 +136,10 @@ func (t *Restorer) restore(ctx context.Context, dir string, memory *pagestore.St
 		_ = attached.Wait() // known, if the restore came as far as to need it
 		t.result <- err
 	}()
+	lazyBytes := sync.OnceValues(func() (uint64, error) { return mappings.LazyBytes(dir) })
+	if t.opts.GetLazyPages() {
+		go func() { _, _ = lazyBytes() }() // while CRIU works
+	}
 	limit, cancel := context.WithTimeout(ctx, criuLimit)
 	defer cancel()
 	select {
@@ -146,7 +150,7 @@ func (t *Restorer) restore(ctx context.Context, dir string, memory *pagestore.St
 		if err := t.shared.finish(t.box.Init); err != nil {
 			return err
 		}
-		if err := t.postCopyFits(checked, dir); err != nil {
+		if err := t.lazyFits(checked, lazyBytes); err != nil {
 			return err
 		}
 		t.box.Master = t.worker.TakeMaster()
