@@ -65,6 +65,18 @@ func TestTasksSurviveSnapshotAndSuspend(t *testing.T) {
 	g.finish(cases...)
 }
 
+// The limit only keeps new ones from being made.
+func TestMoreThreadsThanTheLimit(t *testing.T) {
+	g := newGuest(t)
+	g.start("many_threads")
+	g.must("set", g.name, "--numproc", "100")
+	g.migrate()
+	g.must("suspend", g.name)
+	g.must("resume", g.name)
+	g.must("set", g.name, "--numproc", "4096")
+	g.finish("many_threads")
+}
+
 // Without objects in the container's own IPC namespace, CRIU dumps from inside it.
 func TestSegmentsOnlyInNestedNamespace(t *testing.T) {
 	g := newGuest(t)

@@ -27,6 +27,22 @@ static void stays_stopped(int signal)
 		usleep(1000);
 }
 
+static void *waits(void *barrier) { return pthread_barrier_wait(barrier), NULL; }
+
+CASE(many_threads)
+{
+	pthread_t all[200];
+	pthread_barrier_t barrier;
+
+	pthread_barrier_init(&barrier, NULL, 201);
+	for (int i = 0; i < 200; i++)
+		CHECK(!pthread_create(&all[i], NULL, waits, &barrier));
+	migration();
+	pthread_barrier_wait(&barrier);
+	for (int i = 0; i < 200; i++)
+		CHECK(!pthread_join(all[i], NULL));
+}
+
 CASE(stopped) { stays_stopped(SIGSTOP); }
 CASE(stopped_by_terminal) { stays_stopped(SIGTSTP); }
 

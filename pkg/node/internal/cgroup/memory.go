@@ -156,16 +156,16 @@ var SwapAccounting = sync.OnceValue(func() bool {
 // CRIU restores inside the container's cgroups, with helper processes, and each process is a copy of CRIU until it has its own memory back:
 // 0.7 MiB each at 500 processes. A container that fits its limits could not be restored within them.
 
-// AddHeadroom raises the limits on memory and processes for the restore of n processes. The returned function sets them back, and
-// fails if the container does not fit.
-func (t *Tree) AddHeadroom(c cluster.Container, m cgroups.Manager, n int64) (end func() error, err error) {
+// AddHeadroom raises the limits on memory and processes for the restore of n processes with so many threads, which may be more than a
+// lowered limit allows. The returned function sets them back, and fails if the memory does not fit.
+func (t *Tree) AddHeadroom(c cluster.Container, m cgroups.Manager, n, threads int64) (end func() error, err error) {
 	res := Resources(c.Spec)
 	pids := limit{cmp.Or(m.Path("pids"), m.Path("")), "pids.max", *res.PidsLimit}
 	limits := append([]limit{pids}, memoryLimits(m, res)...)
 	for _, l := range limits {
 		add := 16<<20 + n*(1<<20+n<<11) // each copy has CRIU's tables of all processes
 		if l == pids {
-			add = min(n+64, maxPids-l.value)
+			add = min(threads+n+64, maxPids-l.value)
 		}
 		if err := cgroups.WriteFile(l.dir, l.file, strconv.FormatInt(l.value+add, 10)); err != nil {
 			return nil, fmt.Errorf("make room for the restore: %w", err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -53,8 +54,20 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 
 // hold has CRIU restore, and completes the memory of the held tasks. The caller ends the headroom that they have for that.
 func (t *Restorer) hold(ctx context.Context, dir string, memory *pagestore.Store, begun func()) (endHeadroom func() error, err error) {
-	processes, _ := filepath.Glob(filepath.Join(dir, "mm-*.img")) // the pattern is valid
-	if endHeadroom, err = t.boxes.Cgroups().AddHeadroom(t.c, t.box.Cgroups, int64(len(processes))); err != nil {
+	names, err := quick.Names(dir)
+	if err != nil {
+		return nil, err
+	}
+	var processes, threads int64
+	for _, name := range names {
+		switch kind, _, _ := strings.Cut(name, "-"); kind {
+		case "mm":
+			processes++
+		case "core": // zombies have one too
+			threads++
+		}
+	}
+	if endHeadroom, err = t.boxes.Cgroups().AddHeadroom(t.c, t.box.Cgroups, processes, threads); err != nil {
 		return nil, err
 	}
 	return endHeadroom, t.restore(ctx, dir, memory, begun)
