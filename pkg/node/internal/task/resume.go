@@ -127,8 +127,19 @@ func (r *Runner) canResume(ctx context.Context, c cluster.Container, m backup.Ma
 	if then, now := mounted(m.Spec), mounted(c.Spec); then != now {
 		return fmt.Errorf("its processes were saved with the volumes, bind mounts and devices %s, and it has %s now", then, now)
 	}
-	if then, now := m.Spec.Resources.MemoryBytes, c.Spec.Resources.MemoryBytes; now < then {
+	return hasMemoryOf(m.Spec, c.Spec)
+}
+
+// hasMemoryOf refuses limits under which saved processes may not fit. More --ram makes up for less --swap.
+func hasMemoryOf(saved, s cluster.Spec) error {
+	switch then, now := saved.Limits().MemoryBytes, s.Limits().MemoryBytes; {
+	case now == 0:
+	case then == 0:
+		return fmt.Errorf("its processes were saved with --ram unlimited, and it has %dM now", now>>20)
+	case now < then:
 		return fmt.Errorf("its processes were saved with --ram %dM, and it has %dM now", then>>20, now>>20)
+	case now+s.SwapBytes < then+saved.SwapBytes:
+		return fmt.Errorf("its processes were saved with --swap %dM, and it has %dM now", saved.SwapBytes>>20, s.SwapBytes>>20)
 	}
 	return nil
 }

@@ -30,3 +30,27 @@ func TestSavedMemoryNeedsTheCPUIDOfItsHost(t *testing.T) {
 		t.Errorf("saved beside an older agent: %s", text)
 	}
 }
+
+func TestSavedMemoryNeedsItsLimits(t *testing.T) {
+	host := cluster.Features{CRIU: "4.2", CRIUVersion: 40200}
+	r := Runner{info: func(context.Context) (cluster.NodeInfo, error) { return cluster.NodeInfo{Features: host}, nil }}
+	spec := func(ram, swap uint64, unlimited bool) cluster.Spec {
+		return cluster.Spec{Resources: cluster.Resources{MemoryBytes: ram << 20}, SwapBytes: swap << 20, Unlimited: cluster.Unlimited{Memory: unlimited}}
+	}
+	for _, tc := range []struct {
+		then, now cluster.Spec
+		refused   string
+	}{
+		{spec(512, 256, false), spec(512, 256, false), ""},
+		{spec(512, 256, false), spec(768, 0, false), ""},
+		{spec(512, 256, false), spec(256, 0, true), ""},
+		{spec(512, 0, false), spec(256, 256, false), "--ram 512M"},
+		{spec(512, 256, false), spec(512, 0, false), "--swap 256M"},
+		{spec(512, 0, true), spec(512, 0, false), "--ram unlimited"},
+	} {
+		err := r.canResume(t.Context(), cluster.Container{Spec: tc.now}, backup.Manifest{Host: &host, Spec: tc.then})
+		if (err == nil) != (tc.refused == "") || err != nil && !strings.Contains(err.Error(), tc.refused) {
+			t.Errorf("%v, want %q", err, tc.refused)
+		}
+	}
+}
