@@ -94,19 +94,3 @@ func (r guestConfig) plan(b *Box) guestnet.Plan {
 
 // Names is the writer of the guests' name files.
 func (h *Host) Names() guestnames.Writer { return h.names }
-
-// Rename gives a container that was resumed from saved memory the names that it has got since; then is its spec of that time.
-func (h *Host) Rename(ctx context.Context, c cluster.Container, then cluster.Spec) error {
-	b, err := h.RunningBox(c)
-	if err != nil {
-		return err
-	}
-	old := c
-	old.Spec = then
-	if name := guestnames.Hostname(c); name != guestnames.Hostname(old) {
-		if err := guestnames.SetHostname(b.Init, name); err != nil {
-			return err
-		}
-	}
-	return guestConfig{base{h}}.update(ctx, b, old)
-}

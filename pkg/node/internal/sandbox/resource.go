@@ -191,6 +191,22 @@ func (b *Box) Update(ctx context.Context, old cluster.Container) error {
 	return err
 }
 
+// CatchUp gives a container that was resumed from saved memory the names and routes that it has got since; saved is its spec of that time.
+// All else is of this host's making, and so is c's already.
+func (h *Host) CatchUp(ctx context.Context, c cluster.Container, saved cluster.Spec) error {
+	b, err := h.RunningBox(c)
+	if err != nil {
+		return err
+	}
+	old, n := c, saved.Net
+	was := &old.Spec.Net
+	old.Spec.Hostname, was.Nameserver, was.Search, was.Gateway, was.Routes = saved.Hostname, n.Nameserver, n.Search, n.Gateway, n.Routes
+	if err := h.net.Plan(old); err != nil { // that is what is in force
+		return err
+	}
+	return b.Update(ctx, old)
+}
+
 // Blockers tells why the resources of a running container cannot be dumped.
 func (b *Box) Blockers(g *carry.Guest) (found []cluster.Blocker, err error) {
 	err = b.each(func(r resource) error {

@@ -140,7 +140,7 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 			root = targets[0].dir
 		}
 	}
-	if root == "" {
+	if root == "" || t.c.Task.Memory { // saved processes need the files as they were, and get the names when they run
 		return nil
 	}
 	return t.boxes.Names().Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c)

@@ -51,9 +51,10 @@ func (r *Runner) WhileFrozen(ctx context.Context, c cluster.Container, recurring
 
 // pause says that a task has frozen a container, or is resuming one. It is kept in the run directory, since neither outlasts a boot.
 type pause struct {
-	Job     job    `json:"Attempt"`
-	Suspend uint64 // the ID of the memory image that the processes are being saved to, and then ended
-	Resume  uint64 // the ID of the one that they are being restored from
+	Job     job           `json:"Attempt"`
+	Suspend uint64        // the ID of the memory image that the processes are being saved to, and then ended
+	Resume  uint64        // the ID of the one that they are being restored from
+	Saved   *cluster.Spec // the parameters in that one; nil in an older agent's note
 }
 
 func (r *Runner) pauseBase() string { return filepath.Join(r.cfg.RunDir, "paused") }
@@ -72,7 +73,10 @@ func (r *Runner) recoverPause(ctx context.Context, p pause) error {
 	case p.Resume == 0:
 		return r.thaw(ctx, c.CTID, r.dumper(j))
 	case r.hasSnapshotFile(c, resumedFile(p.Resume)):
-		return r.checkpoints.FinishRelease(ctx, j.ID, c, func() error { return nil })
+		if err := r.checkpoints.FinishRelease(ctx, j.ID, c, func() error { return nil }); err != nil || p.Saved == nil {
+			return err
+		}
+		return r.boxes.CatchUp(ctx, c, *p.Saved)
 	}
 	return nil // the restored processes have died with the agent, and the image is still there
 }

@@ -28,22 +28,22 @@ func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) (warning
 		r.log.Warn("the container's processes were resumed before and have ended; it boots", "ctid", c.CTID)
 		return r.boxes.Boot(ctx, c)
 	}
-	if err := r.resumeSuspended(ctx, c); err != nil {
+	if warning, err = r.resumeSuspended(ctx, c); err != nil {
 		return "", fmt.Errorf("resume: %w; to discard its memory and boot it instead, run 'stop --force %s' and start it", err, c.CTID)
 	}
-	return "", nil
+	return warning, nil
 }
 
-func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) error {
+func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) (warning string, err error) {
 	id := c.Suspended.ID
 	scratch := r.scratchDir(c.CTID, id)
 	defer r.removeScratch(scratch)
 	images := filepath.Join(scratch, "images")
 	if err := errors.Join(os.MkdirAll(scratch, 0o700), sys.EmptyDir(images)); err != nil {
-		return err
+		return "", err
 	}
 	var saved cluster.Spec
-	err := r.readSnapshotFile(c, cluster.MemoryFile(id), nil, func(in *backup.Reader) error {
+	err = r.readSnapshotFile(c, cluster.MemoryFile(id), nil, func(in *backup.Reader) error {
 		saved = in.Manifest.Spec
 		if err := r.canResume(ctx, c, in.Manifest); err != nil {
 			return err
@@ -51,21 +51,21 @@ func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) error
 		return tartree.Extract(ctx, in, images, tartree.Options{Tree: backup.MemoryTree})
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
 	j := jobOf(c, id)
-	end, err := r.notePause(pause{Job: j, Resume: id})
+	end, err := r.notePause(pause{Job: j, Resume: id, Saved: &saved})
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer end()
 	b, err := r.boxes.Box(c, sandbox.Resume)
 	if err != nil {
-		return err
+		return "", err
 	}
 	t, err := r.checkpoints.Restorer(ctx, j.ID, b, nil, r.logOf(j))
 	if err != nil {
-		return errors.Join(err, r.checkpoints.EndRestore(ctx, j.ID))
+		return "", errors.Join(err, r.checkpoints.EndRestore(ctx, j.ID))
 	}
 	err = t.Restore(ctx, images, nil, func() {})
 	if err == nil {
@@ -78,12 +78,13 @@ func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) error
 		t.End()
 		err = errors.Join(err, r.checkpoints.EndRestore(ctx, j.ID), r.unconsume(c))
 	}
-	if err == nil {
-		if err := r.boxes.Rename(ctx, c, saved); err != nil {
-			r.log.Warn("the resumed container may have its previous host name or name servers", "ctid", c.CTID, "err", err)
-		}
+	if err != nil {
+		return "", err
 	}
-	return err
+	if err := r.boxes.CatchUp(ctx, c, saved); err != nil {
+		return fmt.Sprintf("it may have the names and routes that its memory was saved with: %v; correct that, and restart it", err), nil
+	}
+	return "", nil
 }
 
 // consume makes the memory archive unusable, durably, while this host still has the right to the container.
