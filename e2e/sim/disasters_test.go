@@ -70,18 +70,25 @@ func TestDisasters(t *testing.T) {
 		"kept copy":                        {"ha replica", "outage n1 50s; wait 45s; cut n1 n2 n3; wait 15s; lose-host n2; lose-disk n3", "made from a kept copy"},
 		"restored masters and a late disk": {"", "save-masters; stop c; start c; stop c; start c; wait 3s; late-disk n1 20s; restore-masters", "is back|n1: c runs"},
 		"restored masters and a backup":    {"", "save-masters; backup c; wait 3s; lose-host n1; restore-masters", "made from a backup"},
+		"restored masters and a target's lost disk": {"", "save-masters\nat n2 target.release.after: halt; lose-disk n2\nmigrate c to n2; wait 3s; restore-masters",
+			"n1: its copy of c is kept|made from a kept copy"},
 		"restored masters and a retired host": {"", "stop c; wait 2s; save-masters; migrate c to n2; wait 5s; snapshot c a; wait 3s; lose-host n1; restore-masters; wait 30s; remove n1",
 			"n2: the snapshot of|n2: c runs"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			log := playRandom(t, 0, "cluster tasks\nrun c on n1 "+tc.with+"\n"+tc.script).String()
-			rest, found := log, false
-			for event := range strings.SplitSeq(tc.events, "|") {
-				if _, rest, found = strings.Cut(rest, event); !found {
-					t.Fatalf("%q does not happen:\n%s", event, log)
-				}
-			}
+			happen(t, playRandom(t, 0, "cluster tasks\nrun c on n1 "+tc.with+"\n"+tc.script).String(), tc.events)
 		})
+	}
+}
+
+// happen requires events in a log, in their order.
+func happen(t *testing.T, log, events string) {
+	t.Helper()
+	rest, found := log, false
+	for event := range strings.SplitSeq(events, "|") {
+		if _, rest, found = strings.Cut(rest, event); !found {
+			t.Fatalf("%q does not happen:\n%s", event, log)
+		}
 	}
 }

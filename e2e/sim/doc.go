@@ -57,6 +57,7 @@
 //	lose-disk n1 | late-disk n1 30s      it boots with an empty disk; without one
 //	save-masters | restore-masters       a snapshot of the store
 //	rescue web                           an operator starts it, or else takes any of its copies
+//	take web from found                  'failover --from --host-is-off'
 //
 // The phases of the recovery table (recovery_test.go) are those of a migration, cut where something becomes durable: planned and copying are
 // Prepare and Copy; arming, dumping and shipping are Switch; ready is the moment of the commit; committed and releasing are Committed.

@@ -193,6 +193,9 @@ func (e replicator) retire(ctx context.Context, name cluster.CopyName, save func
 		if r == nil || r.epoch > name.Epoch {
 			return nil
 		}
+		if r.storage != "" { // a node has only links to it
+			return m.remove(name.CTID, r.epoch, false)
+		}
 		m.end(name.CTID)
 		count, err := readCount(root)
 		save(r.epoch, count)

@@ -120,6 +120,13 @@ var commands = map[string]command{
 		_, err := w.client.failover(&vzpb.FailoverRequest{Name: a[0]})
 		return w.answer(err)
 	}},
+	"take": {3, true, func(w *World, a []string) error { // take NAME from COPY
+		c, _ := w.records.View().FindContainer(a[0])
+		return w.answer(w.goingBack(c.CTID, func() error {
+			_, err := w.client.failover(&vzpb.FailoverRequest{Name: a[0], From: a[2], HostIsOff: true})
+			return err
+		}))
+	}},
 	"gateway": {1, true, func(w *World, a []string) error { // gateway NODE [force]
 		return w.answer(w.client.setGateway(a[0], slices.Contains(a, "force")))
 	}},

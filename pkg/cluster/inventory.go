@@ -20,6 +20,7 @@ const (
 	HeldAsKept      CopyRole = "kept"
 	HeldWithoutRoot CopyRole = "rootless" // its disk may only be late
 	HeldInPart      CopyRole = "partial"  // a stopped container lacks the files of some volumes
+	HeldArriving    CopyRole = "arriving" // a migration that the masters do not speak of is bringing it
 )
 
 // CopyRecord is what a node has stored about one of its copies.

@@ -155,6 +155,7 @@ type runner struct {
 
 	mu      sync.Mutex
 	latest  *Assignment
+	former  cluster.Phase // what the journal proves to have been heard
 	changed chan struct{} // closed when latest or failure changes
 	failure error         // from outside the phases
 	status  Status
@@ -194,12 +195,12 @@ func (r *runner) fail(err error) {
 	}
 }
 
-// Phase is the phase of the record as last heard; empty before the first assignment.
+// Phase is the phase of the record as last heard. Before the first assignment it is empty, unless the journal proves a commit.
 func (r *runner) Phase() cluster.Phase {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.latest == nil {
-		return ""
+		return r.former
 	}
 	return r.latest.Migration.Phase
 }

@@ -122,6 +122,9 @@ func NewTarget(cfg TargetConfig, a Attempt) (*Target, error) {
 		t.status.Step = string(cluster.TargetPrepared)
 		t.serve.closed = true
 	}
+	if t.has(stepReleasing) {
+		t.former = cluster.PhaseCommitted
+	}
 	for _, step := range []string{stepLost, stepRunning} {
 		if r := t.had[step]; len(r.Data) > 0 {
 			if err := unmarshal(r.Data, &t.status.Stats); err != nil {

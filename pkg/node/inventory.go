@@ -43,6 +43,7 @@ func (a *Agent) takeInventory(found []Copy) ([]cluster.CopyRecord, error) {
 		}
 		return true
 	})
+	records = append(records, a.arrivals()...)
 	left := userDataBudget
 	for i, r := range records {
 		if r.Container == nil {
@@ -55,6 +56,22 @@ func (a *Agent) takeInventory(found []Copy) ([]cluster.CopyRecord, error) {
 		}
 	}
 	return records, err
+}
+
+// arrivals describes what migrations are bringing here that restored masters have yet to rule on.
+func (a *Agent) arrivals() (all []cluster.CopyRecord) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for m := range a.workers.migrations {
+		at := m.begin.Attempt
+		if _, named := a.desired[at.ID]; a.directed && !named && m.target != nil && m.active() {
+			c := at.Arrived()
+			c.Node, c.Epoch = a.cfg.Name, at.Epoch+1
+			all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: c.CTID, Epoch: c.Epoch}, Role: cluster.HeldArriving, Container: &c})
+		}
+	}
+	slices.SortFunc(all, func(a, b cluster.CopyRecord) int { return strings.Compare(a.CTID, b.CTID) })
+	return all
 }
 
 // inventoryReport is called with mu held.

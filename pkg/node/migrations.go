@@ -89,7 +89,8 @@ func (m *migration) report() (*vzpb.MigrationReport, error) {
 	}
 	s := m.runner.Status()
 	out.Step, out.Digest, out.Error, out.Progress, out.Advancing = s.Step, s.Digest, s.Error, s.Progress, s.Advancing
-	out.Uncarried, out.ErrorCode = s.Uncarried, hidden.CodeOf(s)
+	phase := m.runner.Phase()
+	out.Uncarried, out.ErrorCode, out.Committed = s.Uncarried, hidden.CodeOf(s), phase == cluster.PhaseCommitted || phase == cluster.PhaseDone
 	for _, st := range s.Stages {
 		out.Stages = append(out.Stages, &vzpb.StageTime{Stage: st.Stage, StartUnixNs: st.Start.UnixNano(), DurationNs: int64(st.Duration)})
 	}

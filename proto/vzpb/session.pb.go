@@ -516,6 +516,7 @@ type MigrationReport struct {
 	Uncarried     bool                   `protobuf:"varint,12,opt,name=uncarried,proto3" json:"uncarried,omitempty"`                    // the error is about the frozen container's state, and will come again
 	ErrorCode     string                 `protobuf:"bytes,13,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`    // of error: one of cluster.Codes
 	HealthJson    []byte                 `protobuf:"bytes,14,opt,name=health_json,json=healthJson,proto3" json:"health_json,omitempty"` // cluster.MoveHealth: what this side's check has found; absent: nothing yet
+	Committed     bool                   `protobuf:"varint,15,opt,name=committed,proto3" json:"committed,omitempty"`                    // this side has read the commit; agents before store format 6 do not tell
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -646,6 +647,13 @@ func (x *MigrationReport) GetHealthJson() []byte {
 		return x.HealthJson
 	}
 	return nil
+}
+
+func (x *MigrationReport) GetCommitted() bool {
+	if x != nil {
+		return x.Committed
+	}
+	return false
 }
 
 // Directive is what the leader wants of one node, whole.
@@ -1388,7 +1396,7 @@ const file_session_proto_rawDesc = "" +
 	"warningGen\x12\x1d\n" +
 	"\n" +
 	"error_code\x18? \x01(\tR\terrorCode\x12!\n" +
-	"\fwarning_code\x18@ \x01(\tR\vwarningCode\"\x93\x03\n" +
+	"\fwarning_code\x18@ \x01(\tR\vwarningCode\"\xb1\x03\n" +
 	"\x0fMigrationReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1407,7 +1415,8 @@ const file_session_proto_rawDesc = "" +
 	"\n" +
 	"error_code\x18\r \x01(\tR\terrorCode\x12\x1f\n" +
 	"\vhealth_json\x18\x0e \x01(\fR\n" +
-	"healthJson\"\x85\a\n" +
+	"healthJson\x12\x1c\n" +
+	"\tcommitted\x18\x0f \x01(\bR\tcommitted\"\x85\a\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +

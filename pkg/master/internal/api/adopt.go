@@ -47,7 +47,7 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 			was.IDBase, was.AttachmentsBefore, was.Reason, was.Diagnostic = c.IDBase, c.AttachmentsBefore, "", cluster.Diagnostic{}
 			c = was
 		} else if err == nil {
-			lifecycle.StoreRuling(tx.Tx, was, nil, now)
+			lifecycle.StoreRuling(tx.Tx, was, "", nil, now)
 			c.Epoch, err = max(c.Epoch, was.Epoch+1), tx.CheckOrphan(c, replaced)
 		}
 		if err != nil {

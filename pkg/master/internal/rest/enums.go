@@ -67,7 +67,7 @@ var enums = []enum{
 	enumOf(cluster.TaskBackup, cluster.TaskImport, cluster.TaskSnapshot, cluster.TaskRestoreSnapshot, cluster.TaskSuspend,
 		cluster.TaskDeleteVolume, cluster.TaskMoveVolume),
 	enumOf(cluster.Roles()...),
-	enumOf(cluster.HeldAsContainer, cluster.HeldAsReplica, cluster.HeldAsKept, cluster.HeldWithoutRoot, cluster.HeldInPart),
+	enumOf(cluster.HeldAsContainer, cluster.HeldAsReplica, cluster.HeldAsKept, cluster.HeldWithoutRoot, cluster.HeldInPart, cluster.HeldArriving),
 }
 
 // valuesOf returns nil for a type that is not in [enums].

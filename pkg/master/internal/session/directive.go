@@ -90,7 +90,7 @@ func agentsFormat(st *store.State) int {
 // addMigrations adds every open migration that the node takes part in, and the verdict of every closed one that it still reports.
 func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapshot) error {
 	r := seen.Nodes[node]
-	for m := range st.MigrationsOf(node) {
+	for _, m := range slices.AppendSeq(strays(st, node, r), st.MigrationsOf(node)) {
 		role, peer := "", ""
 		switch node {
 		case m.Source:
@@ -123,6 +123,9 @@ func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapsho
 				c, known = cluster.Container{CTID: m.CTID, KeepBelow: m.Epoch + 1}, true
 			}
 		}
+		if m.Phase == cluster.PhaseCommitted && role == RoleTarget && !c.Missing && r != nil && r.BootID == m.TargetBoot {
+			c.Epoch = m.Epoch + 1 // the target would take the epoch of restored records for a failover
+		}
 		b, err := json.Marshal(m)
 		if err != nil {
 			return fmt.Errorf("migration %s: %w", m.ID, err)
@@ -139,6 +142,33 @@ func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapsho
 		d.Migrations = append(d.Migrations, a)
 	}
 	return nil
+}
+
+// strays makes up the end of each attempt that a node reports and no record gives it a part in: restored masters have found the container
+// without that node. Neither side of such an attempt may let it run.
+func strays(st *store.State, node string, r *Report) (all []cluster.Migration) {
+	if r == nil {
+		return nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(r.Migrations)) {
+		if m, _ := st.Migrations().Get(id); m.Source == node || m.Target == node {
+			continue
+		}
+		side := r.Migrations[id]
+		if c, _ := st.Containers().Get(side.CTID); c.Epoch <= side.Epoch || c.Node == node && !side.Over() {
+			continue
+		}
+		m := cluster.Migration{ID: id, CTID: side.CTID, Epoch: side.Epoch, Mode: cluster.ModeAuto, Phase: cluster.PhaseFailed, Closed: true}
+		if side.Role == RoleSource {
+			if m.Source = node; !side.Over() {
+				m.Phase = cluster.PhaseDone
+			}
+		} else if m.Target = node; side.Committed { // then it keeps files that may be the newest
+			m.Phase, m.To.Step = cluster.PhaseDone, cluster.TargetHeld
+		}
+		all = append(all, m)
+	}
+	return all
 }
 
 // discards lists the copies on the node that the records prove dead (R6). What is not proven dead is left alone.

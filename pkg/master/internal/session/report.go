@@ -51,8 +51,18 @@ type SideReport struct {
 	Health *cluster.MoveHealth
 	// Uncarried: see [migrate.Status].
 	Uncarried bool
+	// Committed: it has read the commit. Agents before [cluster.Format6] do not tell.
+	Committed bool
 	// Diagnostic is that of Error.
 	Diagnostic cluster.Diagnostic
+}
+
+// Over tells whether the side has taken its last step.
+func (s SideReport) Over() bool {
+	if s.Role == RoleSource {
+		return s.Step == string(cluster.SourceThawed) || s.Step == string(cluster.SourceDestroyed)
+	}
+	return s.Step == string(cluster.TargetRunning) || s.Step == string(cluster.TargetDiscarded)
 }
 
 // The roles in a migration, on the wire.
@@ -180,7 +190,7 @@ func decodeSide(m *vzpb.MigrationReport) (SideReport, error) {
 		return SideReport{}, fmt.Errorf("role %.20q", m.Role)
 	}
 	s := SideReport{Role: m.Role, Step: m.Step, CTID: record.ClipText(m.Ctid), Epoch: cluster.Epoch(m.Epoch), Digest: record.ClipText(m.Digest), Error: record.ClipText(m.Error), Progress: m.Progress, Advancing: m.Advancing, Uncarried: m.Uncarried}
-	s.Diagnostic, s.Health = diagnose(m.ErrorCode, m.Ctid), decodeHealth(m.Role, m.HealthJson)
+	s.Diagnostic, s.Health, s.Committed = diagnose(m.ErrorCode, m.Ctid), decodeHealth(m.Role, m.HealthJson), m.Committed
 	if len(m.StatsJson) > 0 {
 		if err := json.Unmarshal(m.StatsJson, &s.Stats); err != nil {
 			return SideReport{}, fmt.Errorf("stats_json: %w", err)

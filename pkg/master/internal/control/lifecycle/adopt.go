@@ -22,19 +22,12 @@ import (
 //	it runs on one node                     it is that node's, at once: it runs nowhere else
 //	it runs nowhere, and all nodes reported  it is the node's that has its newest complete copy, stopped; if that host has booted since and
 //	                                        the container was to run, it starts
-//	only a frozen copy of a migration       the migration is aborted, which thaws it; nobody has released the target, or it would run
+//	a migration's target is releasing it    that is its newest copy, if a record or a side knows of the commit
+//	only a frozen copy of a migration       the migration is aborted, which thaws it, if nobody knows of a commit
 //	nobody has it, or only an outdated copy it stays as a record, stopped, and an operator chooses among its copies
 //	some node has not reported              wait: it may run there
 //
-// A migration that somebody still reports goes on under its own id with the verdict that the facts give it: committed if the container
-// is the target's, aborted if it is the source's.
-
-// attempt is a migration as the nodes report it.
-type attempt struct {
-	id             string
-	source, target string
-	epoch          cluster.Epoch
-}
+// A migration that somebody still reports goes on under its own id: see ruling.go.
 
 // holder is a node with a copy of the container.
 type holder struct {
@@ -42,6 +35,8 @@ type holder struct {
 	boot   string
 	c      session.CopyReport
 	frozen bool
+	// arriving: c is what a committed migration's target has yet to release.
+	arriving bool
 }
 
 // adoption is what adopt found out.
@@ -52,12 +47,14 @@ type adoption struct {
 	from holder
 }
 
-// adopt is the adoption reconciler for one container. m is the migration that its record names, nil if there is none.
+// adopt is the adoption reconciler for one container. m is the record of the migration that nodes report, or else the one that c names; nil
+// if there is neither.
 func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen session.Snapshot, now time.Time, finish time.Duration) adoption {
+	a := attemptOf(c.CTID, m, seen)
 	var running, complete, frozen []holder
 	for _, h := range holders(c.CTID, seen) {
 		switch {
-		case h.c.State != cluster.CopyRunning && outdated(c, h, seen):
+		case h.c.State != cluster.CopyRunning && (outdated(c, h, seen) || a.began(h) && a.committed()):
 		case h.frozen:
 			frozen = append(frozen, h)
 		case h.c.State == cluster.CopyRunning:
@@ -70,7 +67,10 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		record.Explain(&c, cluster.CodeNotFound, why)
 		return adoption{c: c}
 	}
-	a := attemptOf(c.CTID, m, seen)
+	arrival, unknown := a.arrival(c.CTID, complete, seen)
+	if arrival.arriving && !outdated(c, arrival, seen) {
+		complete = append(complete, arrival)
+	}
 	silent := silentNodes(nodes, seen)
 	switch {
 	case len(running) > 1:
@@ -81,11 +81,13 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		return take(c, m, frozen[0], a, now, finish)
 	case len(silent) > 0 || len(nodes) == 0:
 		return wait("not adopted yet: it may run on a node that has not reported since the restore: " + cmp.Or(strings.Join(silent, ", "), "none has"))
+	case unknown != "":
+		return wait("not adopted yet: " + unknown)
 	case len(complete) > 0:
 		newest := slices.MaxFunc(complete, func(x, y holder) int { return cmp.Compare(x.c.Epoch, y.c.Epoch) })
 		return take(c, m, newest, a, now, finish)
 	case len(frozen) == 1 && a != nil && a.source == frozen[0].node:
-		if c.Spec.SharedStorage() == "" || seen.Nodes[a.target] != nil { // else its target may have written to the disk since the freeze
+		if c.Spec.SharedStorage() == "" || seen.Nodes[a.target] != nil || a.aborted() { // else its target may have written to the disk since the freeze
 			return take(c, m, frozen[0], a, now, finish)
 		}
 	case len(frozen) > 0:
@@ -97,13 +99,7 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		c.State, c.Want = cluster.ContainerStopped, cluster.WantStopped
 		record.Explain(&c, cluster.CodeNotFound, "no node has it any more")
 	}
-	out := ruling(m, a, c, holder{node: "nobody"}, now, finish)
-	if a != nil { // its sides learn of the end as after any absence
-		if out.Closed, out.Phase = true, cluster.PhaseFailed; a.source != "" {
-			out.Phase = cluster.PhaseDone
-		}
-	}
-	return adoption{c: c, m: out}
+	return adoption{c: c, m: ruling(m, a, c, holder{}, now, finish)}
 }
 
 // take makes the container the holder's.
@@ -119,7 +115,7 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 	if out.m != nil && !out.m.Closed {
 		c.Migration = out.m.ID
 	}
-	if out.m != nil && h.node == out.m.Target {
+	if out.m != nil && h.node == out.m.Target && out.m.Phase != cluster.PhaseAborting && out.m.Phase != cluster.PhaseFailed {
 		record.Arrive(&c, *out.m)
 	}
 	switch {
@@ -127,7 +123,7 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 		// The order stands; who has to carry it out is known now.
 	case h.c.State == cluster.CopyRunning, h.frozen, h.c.Fenced: // one that its guard has killed is restarted as usual
 		c.State, c.Want, c.BootID = cluster.ContainerRunning, cluster.WantRunning, h.boot
-	case wasWant == cluster.WantRunning && c.Spec.OnBoot && wasBoot != "" && wasBoot != h.boot:
+	case wasWant == cluster.WantRunning && c.Spec.OnBoot && wasBoot != "" && wasBoot != h.boot && !h.arriving:
 		c.State, c.BootID = cluster.ContainerStopped, h.boot
 		record.Explain(&c, cluster.CodeHostBooted, "its host has booted")
 		c.RunGen++
@@ -136,43 +132,6 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 	}
 	out.c = c
 	return out
-}
-
-// ruling is the record of the container's migration by the facts: nil if there is none.
-func ruling(m *cluster.Migration, a *attempt, c cluster.Container, h holder, now time.Time, finish time.Duration) *cluster.Migration {
-	if a == nil {
-		out := closed(m, now) // no side has anything left of it
-		if out != nil && h.node == out.Target {
-			out.Phase = cluster.PhaseDone
-		}
-		return out
-	}
-	if m == nil || m.ID != a.id {
-		m = &cluster.Migration{ID: a.id, CTID: c.CTID, Source: a.source, Target: a.target, Epoch: a.epoch, Mode: cluster.ModeAuto, Created: now}
-	}
-	out := *m
-	out.Changed, out.Deadline, out.Diagnostic, out.Reason = now, now.Add(finish), cluster.Diagnostic{}, "decided by where the container is after the restore of the records"
-	if h.node == out.Target {
-		out.Phase, out.From.Step, out.To.Step = cluster.PhaseCommitted, cluster.SourceShipped, cluster.TargetRunning
-	} else {
-		out.Phase = cluster.PhaseAborting
-	}
-	return &out
-}
-
-// closed ends a migration of which nothing is left.
-func closed(m *cluster.Migration, now time.Time) *cluster.Migration {
-	if m == nil || m.Closed {
-		return nil
-	}
-	out := *m
-	out.Closed, out.Changed, out.Diagnostic, out.Reason = true, now, cluster.Diagnostic{}, "nothing was left of it after the restore of the records"
-	if !out.Phase.Decided() || out.Phase == cluster.PhaseAborting {
-		out.Phase = cluster.PhaseFailed
-	} else {
-		out.Phase = cluster.PhaseDone
-	}
-	return &out
 }
 
 // holders lists the nodes with a copy of a container: complete ones, or frozen ones of a migration's source.
@@ -188,40 +147,13 @@ func holders(ctid string, seen session.Snapshot) []holder {
 		}
 		for _, i := range r.ByCTID[ctid] {
 			if c := r.Copies[i]; c.State == cluster.CopyFrozen {
-				out = append(out, holder{node, r.BootID, c, true})
+				out = append(out, holder{node: node, boot: r.BootID, c: c, frozen: true})
 				break
 			}
 		}
 	}
 	slices.SortFunc(out, func(a, b holder) int { return strings.Compare(a.node, b.node) })
 	return out
-}
-
-// attemptOf finds the newest migration of a container that a node still reports. known completes what only one side reports.
-func attemptOf(ctid string, known *cluster.Migration, seen session.Snapshot) *attempt {
-	var best *attempt
-	for node, r := range seen.Nodes {
-		if r == nil {
-			continue
-		}
-		for id, s := range r.Migrations {
-			if s.CTID != ctid || (best != nil && (s.Epoch < best.epoch || (s.Epoch == best.epoch && id < best.id))) {
-				continue
-			}
-			if best == nil || best.id != id {
-				best = &attempt{id: id, epoch: s.Epoch}
-			}
-			if s.Role == session.RoleSource {
-				best.source = node
-			} else {
-				best.target = node
-			}
-		}
-	}
-	if best != nil && known != nil && known.ID == best.id {
-		best.source, best.target = known.Source, known.Target
-	}
-	return best
 }
 
 // silentNodes are the nodes that have not reported in this term.
@@ -269,7 +201,7 @@ func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot,
 	a.c.Changed = now
 	tx.Containers().Put(a.c)
 	if !a.c.Adopt {
-		StoreRuling(tx, c, a.m, now)
+		StoreRuling(tx, c, a.c.Node, a.m, now)
 	}
 	return func() {
 		slog.Info("container after the restore", "ctid", ctid, "adopted", !a.c.Adopt, "node", a.c.Node, "state", a.c.State, "epoch", a.c.Epoch,
@@ -277,9 +209,9 @@ func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot,
 	}, nil
 }
 
-// StoreRuling ends the migration in the record was, and writes the one that an adoption has found, if any.
-func StoreRuling(tx *store.Tx, was cluster.Container, found *cluster.Migration, now time.Time) {
-	for _, m := range []*cluster.Migration{closed(record.OpenMigration(tx.Migrations(), was), now), found} {
+// StoreRuling ends the migration in the record was, and writes the one that an adoption has found, if any. The container is owner's now.
+func StoreRuling(tx *store.Tx, was cluster.Container, owner string, found *cluster.Migration, now time.Time) {
+	for _, m := range []*cluster.Migration{closed(record.OpenMigration(tx.Migrations(), was), owner, now), found} {
 		if m != nil {
 			tx.Migrations().Put(*m)
 		}

@@ -95,6 +95,40 @@ func TestAdoptInMigration(t *testing.T) {
 	}
 }
 
+// An older agent does not say whether it has read the commit, and a target shows as staged what it has released.
+func TestAdoptWaitsForOldAgents(t *testing.T) {
+	side := func(format int, role, step string, state cluster.CopyState) *session.Report {
+		r := reporting("b1", held(state, 4))
+		r.Info.Features.Format, r.Migrations["7"] = format, session.SideReport{Role: role, Step: step, CTID: "101", Epoch: 4}
+		return r
+	}
+	const old, current = cluster.Format5, cluster.Format6
+	for _, c := range []struct {
+		what           string
+		source, target int
+		step           cluster.SourceStep
+		stored         cluster.Phase
+		upgrade        string // empty: it is aborted
+	}{
+		{"both would tell", current, current, cluster.SourceShipped, cluster.PhaseCopy, ""},
+		{"an old target", current, old, cluster.SourceShipped, cluster.PhaseCopy, "n2"},
+		{"an old target after the commit", current, old, cluster.SourceShipped, cluster.PhaseCommitted, "n2"},
+		{"an old source", old, current, cluster.SourceShipped, cluster.PhaseCopy, "n1"},
+		{"no vote", old, old, cluster.SourceCopied, cluster.PhaseCopy, ""},
+		{"a stored abort", old, old, cluster.SourceShipped, cluster.PhaseAborting, ""},
+	} {
+		m := &cluster.Migration{ID: "7", CTID: "101", Source: "n1", Target: "n2", Epoch: 4, Phase: c.stored}
+		a := adopt(restored(), m, adoptNodes, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{
+			"n1": side(c.source, session.RoleSource, string(c.step), cluster.CopyFrozen),
+			"n2": side(c.target, session.RoleTarget, string(cluster.TargetPrepared), cluster.CopyStaged),
+		}}, adoptNow, adoptFinish)
+		aborted := a.m != nil && a.m.Phase == cluster.PhaseAborting
+		if aborted != (c.upgrade == "") || a.c.Adopt == aborted || !aborted && !strings.Contains(a.c.Reason, c.upgrade+" is too old") {
+			t.Errorf("%s: %q, migration %+v", c.what, a.c.Reason, a.m)
+		}
+	}
+}
+
 // Whatever the nodes report: a container that runs anywhere is never given to another node, and one is only taken for stopped when every
 // node was heard. Its epoch and its orders never go back.
 func TestAdoptNeverStartsTwice(t *testing.T) {
@@ -148,7 +182,7 @@ func TestAdoptKeepsWhatAFailoverLeft(t *testing.T) {
 		was.Replica = r
 		a := adopt(was, nil, adoptNodes, seen, adoptNow, adoptFinish)
 		c := a.c
-		adoptCopies(&c, a.from, nil, seen, adoptNow)
+		adoptCopies(&c, a.from, seen, adoptNow)
 		if !c.Keeps("n1", 4) || c.Keeps("n2", 5) || c.Replica != (cluster.Replica{Since: c.Epoch}) {
 			t.Errorf("with %+v: %+v", r, c)
 		}
@@ -161,7 +195,7 @@ func TestAdoptionKeepsLocalVolumes(t *testing.T) {
 	c := was
 	c.Node, c.Epoch = "n2", 2
 	found := reporting("boot", session.CopyReport{CopyInfo: cluster.CopyInfo{CTID: "101", Epoch: 2, State: cluster.CopyRunning}})
-	if adoptCopies(&c, holder{node: "n2"}, nil, session.Snapshot{Nodes: map[string]*session.Report{"n2": found}}, adoptNow); !c.Keeps("n1", 1) {
+	if adoptCopies(&c, holder{node: "n2"}, session.Snapshot{Nodes: map[string]*session.Report{"n2": found}}, adoptNow); !c.Keeps("n1", 1) {
 		t.Errorf("the copy on n1 would be discarded: %+v", c)
 	}
 }

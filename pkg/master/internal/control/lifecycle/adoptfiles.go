@@ -27,8 +27,13 @@ func sought(c cluster.Container, seen session.Snapshot) bool {
 // is still set, its reason says why.
 func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluster.Node, seen session.Snapshot, now time.Time) (next cluster.Container, m *cluster.Migration, found bool) {
 	c.Adopt = true
-	open := record.OpenMigration(st.Migrations(), c)
-	a := adopt(c, open, nodes, seen, now, ctl.finish())
+	stored := record.OpenMigration(st.Migrations(), c)
+	if reported := attemptOf(c.CTID, nil, seen); reported != nil {
+		if m, ok := st.Migrations().Get(reported.id); ok {
+			stored = &m
+		}
+	}
+	a := adopt(c, stored, nodes, seen, now, ctl.finish())
 	if a.c.Adopt {
 		return a.c, nil, false
 	}
@@ -44,7 +49,7 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		record.Explain(&c, cluster.CodeNotFound, record.ClipText("not adopted yet: "+rpcerr.Message(err)))
 		return c, nil, false
 	}
-	a = adopt(newer, open, nodes, seen, now, ctl.finish())
+	a = adopt(newer, stored, nodes, seen, now, ctl.finish())
 	next, found = a.c, a.from.node != ""
 	if newer.SpecGen != c.SpecGen { // the node's record knows better than the migration's where the files are
 		next.Spec = newer.Spec
@@ -68,7 +73,11 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		record.Explain(&next, cluster.CodeNotFound, record.MissingFiles(next))
 	}
 	if current || !next.Spec.AllShared() && st.FormatInForce() >= cluster.Format5 && (found || missing) {
-		adoptCopies(&next, a.from, a.m, seen, now.UTC())
+		adoptCopies(&next, a.from, seen, now.UTC())
+		latest := a.from.c.State == cluster.CopyRunning && !a.from.arriving || len(nodes) == st.Nodes().Len()
+		if next.Migration != "" && next.Node == a.m.Target && a.from.c.Epoch == a.m.Epoch+1 && latest {
+			next.KeepBelow = a.m.Epoch // its source's copy has a successor, and no copy is newer than that
+		}
 	}
 	if current && best.Container != nil {
 		next.Adopted = cluster.Lineage{From: best.Container.Replica.Since, To: best.Epoch, At: next.Epoch}
@@ -100,7 +109,11 @@ func outdated(c cluster.Container, h holder, seen session.Snapshot) bool {
 // newestRecord finds the record of from's copy, or without one that of the newest replica or missing root.
 func newestRecord(c cluster.Container, from holder, seen session.Snapshot) (best cluster.CopyRecord, node string, err error) {
 	if r := seen.Nodes[from.node]; r != nil {
-		rec, _ := r.RecordOf(c.CTID, cluster.HeldAsContainer)
+		role := cluster.HeldAsContainer
+		if from.arriving {
+			role = cluster.HeldArriving
+		}
+		rec, _ := r.RecordOf(c.CTID, role)
 		switch format := r.Info.Features.Format; {
 		case !takeover.Whole(from.c.CopyInfo) || from.c.Epoch == 0:
 			return best, "", nil
@@ -165,8 +178,13 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 }
 
 // adoptCopies allows for failovers that the restored records do not know of: any other copy may hold writes that the container lacks.
-func adoptCopies(c *cluster.Container, from holder, m *cluster.Migration, seen session.Snapshot, now time.Time) {
+func adoptCopies(c *cluster.Container, from holder, seen session.Snapshot, now time.Time) {
 	c.Kept = slices.DeleteFunc(slices.Clone(c.Kept), func(k cluster.KeptCopy) bool { return k.Node == from.node && (k.Standby || k.Epoch >= from.c.Epoch) })
+	for _, h := range holders(c.CTID, seen) {
+		if h.node == c.Node && h.node != from.node && !(h.frozen && c.Spec.AllShared()) {
+			c.Kept = append(c.Kept, cluster.KeptCopy{Node: h.node, Epoch: h.c.Epoch, At: now, Found: true})
+		}
+	}
 	var newest cluster.HeldReplica
 	for _, node := range slices.Sorted(maps.Keys(seen.Nodes)) {
 		r := seen.Nodes[node]
@@ -175,9 +193,6 @@ func adoptCopies(c *cluster.Container, from holder, m *cluster.Migration, seen s
 		}
 		for _, rec := range r.Inventory.Records[c.CTID] { // the same snapshot may have been restored before
 			c.Epoch = max(c.Epoch, rec.Epoch+1)
-		}
-		if cp, has := r.Find(c.CTID); has && node == c.Node && node != from.node {
-			c.Kept = append(c.Kept, cluster.KeptCopy{Node: node, Epoch: cp.Epoch, At: now, Found: true})
 		}
 		h := r.ReplicaOf(c.CTID, now)
 		if !h.Complete || node == c.Node || c.KeepsStandby(node) || c.Spec.Replica == "" || node == c.Replica.Retained {
@@ -188,10 +203,7 @@ func adoptCopies(c *cluster.Container, from holder, m *cluster.Migration, seen s
 			newest, c.Replica.Node = h, node
 		}
 	}
-	if c.KeepBelow = c.Epoch; c.Migration != "" {
-		c.KeepBelow = m.Epoch // its source's copy has a successor
-	}
-	if from.node != "" {
+	if c.KeepBelow = c.Epoch; from.node != "" {
 		c.Replica.Forget(c.Node)
 		c.Replica.EndPromotion()
 		c.Replica.Since = c.Epoch

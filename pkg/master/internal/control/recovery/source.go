@@ -16,6 +16,9 @@ import (
 
 // named goes on from the copy that an operator has chosen.
 func (p Planner) named(tx *placement.Txn, t Takeover, name string) (Takeover, error) {
+	if t.found && name == t.foundID() { // a migration's target does not list what it is releasing
+		return p.present(tx, t)
+	}
 	cp, err := pick(t.next, t.copies, name)
 	if err != nil {
 		return t, err
@@ -48,6 +51,11 @@ func (p Planner) present(tx *placement.Txn, t Takeover) (Takeover, error) {
 		return p.from(tx, t, source)
 	} else if committed && m.Storage != nil {
 		return t, rpcerr.RefuseForNow("its migration %s was changing its storage, and node %s has not reported its former files", m.ID, m.Source)
+	}
+	if m, usable := t.migration, Usable(t.copies); m != nil && c.Spec.SharedStorage() == "" { // its adoption has ended that
+		if i := slices.IndexFunc(usable, func(cp takeover.Copy) bool { return cp.ID == cluster.FromFound+":"+m.Source && !cp.Doubtful }); i >= 0 && usable[i].Epoch == m.Epoch && usable[0].Epoch <= m.Epoch {
+			return p.from(tx, t, usable[i])
+		}
 	}
 	if i := slices.IndexFunc(t.copies, func(cp takeover.Copy) bool { return newerThanRecord(c, cp) && !cp.Doubtful }); i >= 0 && (t.restored || c.Untraced) &&
 		!slices.ContainsFunc(Usable(t.copies), func(o takeover.Copy) bool { return o.Epoch > t.copies[i].Epoch }) {

@@ -216,7 +216,7 @@ func (p Planner) Store(tx *placement.Txn, t Takeover, hostOff bool) error {
 		return err
 	}
 	if was, _ := tx.Containers().Get(c.CTID); t.restored {
-		lifecycle.StoreRuling(tx.Tx, was, t.migration, now)
+		lifecycle.StoreRuling(tx.Tx, was, c.Node, t.migration, now)
 	}
 	if c.Changed = now; t.found {
 		tx.PutContainer(c)
