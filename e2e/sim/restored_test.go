@@ -56,3 +56,9 @@ func TestRestoredMastersKeepTheCommit(t *testing.T) {
 		}
 	}
 }
+
+// A dead host counts as online for some seconds.
+func TestSourceOutlastsDeadOwner(t *testing.T) {
+	log := playRandom(t, 0, "cluster tasks\nrun c on n1\nat n1 source.forward.before: kill n1\nmigrate c to n2; wait 40s; lose-host n2; wait 1s; boot n1").String()
+	happen(t, log, "goes on from source:n1|n1: c runs")
+}

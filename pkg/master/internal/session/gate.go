@@ -40,6 +40,9 @@ func (all gates) fill(g *takeover.Gate, ctid string) {
 		g.OwnerOnline = owner.State == cluster.NodeOnline
 	}
 	r := all.reportOf(c.Node)
+	if own := all.reportOf(all.node); r != nil && own != nil && r.At.Before(own.Back) {
+		r = nil // the owner may have died before this node returned: a dead host counts as online for some seconds
+	}
 	g.OwnerHas, g.OwnerHolds = r.Has(c), r != nil && len(r.ByCTID[ctid]) > 0
 	g.Fresh = g.OwnerHas && (!r.At.Before(c.Changed) || c.Changed.After(all.now)) // another leader's clock may have been ahead
 	g.Replicated = c.Replica.Node != "" && all.reportOf(c.Replica.Node).ReplicaOf(ctid, all.now).Of(c)

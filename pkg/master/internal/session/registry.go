@@ -89,7 +89,10 @@ func (l *Registry) put(s *agentStream, r *Report) bool {
 		return false
 	}
 	news := n.last == nil || n.last.essence != r.essence || r.At.Sub(n.last.At) >= l.gap
-	r.Unsent = n.unsent
+	if r.Unsent, r.Back = n.unsent, r.At; s.reported && r.At.Sub(n.last.At) < l.gap {
+		r.Back = n.last.Back
+	}
+	s.reported = true
 	n.last, l.shown = r, nil
 	if news {
 		l.bumpLocked()

@@ -74,6 +74,7 @@ const (
 // Report is a decoded Report. It is never changed after decode, so snapshots share it.
 type Report struct {
 	At         time.Time // when it was handled here
+	Back       time.Time // At of the node's first report in this session, or after a pause
 	Seq        uint64
 	BootID     string
 	Starts     uint64

@@ -26,6 +26,8 @@ type agentStream struct {
 	cancel context.CancelCauseFunc
 	news   chan struct{} // has one element when something of this node may have changed
 	look   chan struct{} // has one element when gossip suspects the node
+
+	reported bool // with the registry's mu held
 }
 
 // poke makes the session look whether the node is to be told something.
