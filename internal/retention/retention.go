@@ -71,13 +71,19 @@ func (v *Verdict) spare(b cluster.StoredBackup, why cluster.SparedReason) {
 // forgottenSchedule finds a backup whose schedule was set after the one that is being applied, and keeps others: the masters were restored.
 // It returns -1 if there is none.
 func forgottenSchedule(series []cluster.StoredBackup, keep cluster.Retention) int {
-	last := 0
+	latest := series[0]
+	last, newest := 0, latest.Schedule.Set
 	for i, b := range series {
-		if b.Schedule.Set.After(series[last].Schedule.Set) {
-			last = i
+		set := b.Schedule.Set
+		// One without a schedule shows that the container had none at its time.
+		if b.Task != 0 && b.Schedule.Schedule == "" && !latest.Schedule.Set.IsZero() && b.Taken.After(set) && b.Taken.Before(latest.Taken) {
+			set = b.Taken
+		}
+		if set.After(newest) {
+			last, newest = i, set
 		}
 	}
-	if latest := series[0]; latest.Task == 0 || latest.Schedule.Keep != keep || series[last].Schedule.Keep == keep {
+	if latest.Task == 0 || latest.Schedule.Keep != keep || series[last].Schedule.Keep == keep {
 		return -1
 	}
 	return last

@@ -38,6 +38,9 @@ func (v Verdict) String() string {
 
 func TestOnlyASuccessorDisplaces(t *testing.T) {
 	data, tmp, later, one := []string{"data"}, []string{"/tmp"}, monday.AddDate(1, 0, 0), policy{Last: 1}
+	daily := func(set time.Time) cluster.BackupSchedule {
+		return cluster.BackupSchedule{Schedule: "@daily", Set: set, Keep: one}
+	}
 	for name, tc := range map[string]struct {
 		change func(b backups)
 		want   string
@@ -57,6 +60,8 @@ func TestOnlyASuccessorDisplaces(t *testing.T) {
 		"a schedule was forgotten": {func(b backups) {
 			b[1].Schedule, b[3].Schedule = cluster.BackupSchedule{Set: later, Keep: policy{Last: 2}}, cluster.BackupSchedule{Set: monday, Keep: one}
 		}, "a b:schedule"},
+		"a time without one was forgotten": {func(b backups) { b[3].Schedule = daily(monday) }, " c:schedule"},
+		"it had none before":               {func(b backups) { b[3].Schedule = daily(b[3].Taken) }, "cba"},
 		"a schedule was changed": {func(b backups) {
 			b[1].Schedule, b[3].Schedule = cluster.BackupSchedule{Set: monday, Keep: policy{Last: 2}}, cluster.BackupSchedule{Set: later, Keep: one}
 		}, "cba"},

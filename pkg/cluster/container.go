@@ -180,6 +180,8 @@ type Container struct {
 	Adopted Lineage       `json:"adopted,omitzero"`
 	// Untraced goes with Missing: restored masters have found no sign of where it was last, so it may run on a host that they do not know.
 	Untraced bool `json:"untraced,omitempty"`
+	// ScheduleUnknown: its record was made from a node's, which has no backup schedule. No backup expires until the operator has chosen one.
+	ScheduleUnknown bool `json:"schedule_unknown,omitempty"`
 	// Unlisted are the tasks of which restored masters have not learnt. Their snapshots are not removed.
 	Unlisted TaskRange `json:"unlisted,omitzero"`
 	// StopPending is the RunGen of a stop that was ordered during a start, until the node has carried it out. State says "stopped" even

@@ -35,8 +35,11 @@ func TestEachSettingOfAScheduleIsLater(t *testing.T) {
 		back := func() {
 			w.must(w.c.SetBackupSchedule(w.ctx, &vzpb.RepositoryRequest{OpKey: w.opKey(), Name: w.ct["n1"]}))
 		}
+		skip := func() {
+			w.must(w.c.SetBackupSchedule(w.ctx, &vzpb.RepositoryRequest{OpKey: w.opKey(), Name: w.ct["n1"], Skip: true}))
+		}
 		var former time.Time
-		for i, set := range []func(){policy, policy, own, own, back} {
+		for i, set := range []func(){policy, policy, own, own, back, skip, back} {
 			set()
 			at := w.container(w.ct["n1"]).Backups.Set
 			if w.settle(3 * time.Second); !at.After(former) || !w.container(w.ct["n1"]).Backups.Set.Equal(at) {

@@ -9,6 +9,13 @@ import (
 
 // sparedBackups names the backups that retention leaves to the operator.
 func sparedBackups(s *Snapshot, f found) {
+	for c := range s.containers {
+		if c.ScheduleUnknown && c.Backups.Policy != "" {
+			f(cluster.Finding{Code: "backup-spared", Severity: cluster.Note, Object: title(*c),
+				Text: "none of its backups expires: it was adopted, and may have had a schedule that keeps more than the policy",
+				Do:   fmt.Sprintf("'vzctl-cluster backup-schedule set %s --repository NAME' with --keep flags, or 'backup-schedule delete %[1]s' for those of the policy", c.CTID)})
+		}
+	}
 	for _, r := range s.Repositories {
 		for _, b := range r.Spared {
 			i := slices.IndexFunc(s.Containers, func(c cluster.Container) bool {
@@ -24,7 +31,7 @@ func sparedBackups(s *Snapshot, f found) {
 			case cluster.SparedLater:
 				why = "it seems newer than the latest, since a clock was wrong or the masters were restored; older ones may stay for it too"
 			case cluster.SparedSchedule:
-				why, do = "it had a newer schedule than the masters know, whose --keep flags apply too", "set the schedule or policy again with 'vzctl-cluster backup-schedule set'"
+				why, do = "the masters have forgotten a change of its schedule, so what that keeps stays too", "set the schedule or policy again with 'vzctl-cluster backup-schedule set'"
 			}
 			f(cluster.Finding{Code: "backup-spared", Severity: cluster.Note, Object: title(s.Containers[i]),
 				Text: fmt.Sprintf("its backup %.8s of %s in %s does not expire: %s", b.ID, day(b.Taken), r.Name, why),

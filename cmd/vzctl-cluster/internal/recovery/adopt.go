@@ -32,7 +32,7 @@ func adopt(ctx context.Context, a *app.Invocation, o *app.Order, ctid string) er
 	if err != nil {
 		return err
 	}
-	a.Warn("nodes do not know its forwarded ports and its backup schedule; check them")
+	a.Warn("nodes do not know its forwarded ports and its backup schedule; check them. None of its backups expires until 'backup-schedule set' or 'delete'")
 	if d.Adopt || d.Missing {
 		return follow.Done(a, o, d, "", fmt.Sprintf("has a record again (%s); 'copies %s' lists what it can go on from", d.Reason, d.CTID))
 	}

@@ -94,7 +94,7 @@ func recordFromNodes(st *store.State, ctid string, gone cluster.Gone, p recovery
 	rec := *best.Container
 	c = cluster.Container{CTID: ctid, Name: rec.Name, Node: node, Epoch: max(best.Epoch, gone.Epoch) + snapfile.Jump, Spec: rec.Spec, SpecGen: rec.SpecGen, IDBase: rec.IDBase,
 		Digest: rec.Digest, Created: rec.Created, Want: cluster.WantStopped, State: cluster.ContainerStopped, RunGen: 1, Adopt: true,
-		AttachmentsBefore: rec.AttachmentsBefore}
+		AttachmentsBefore: rec.AttachmentsBefore, ScheduleUnknown: true}
 	if c.Name != "" {
 		err = cluster.ValidateName(c.Name)
 	}

@@ -43,13 +43,14 @@ func requestedSchedule(st *store.State, r scheduleRequest, now time.Time) (b clu
 // SetBackupSchedule implements the Cluster service.
 func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryRequest) (*vzpb.ContainerResponse, error) {
 	return s.amend(ctx, "SetBackupSchedule", r, r.Name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
-		switch {
+		unknown := c.ScheduleUnknown
+		switch c.ScheduleUnknown = false; {
 		case r.Skip && r.Schedule != "":
 			return rpcerr.Invalid("schedule", r.Schedule, "a container that is skipped has none", "give one of the two")
 		case r.Skip:
-			c.Backups = cluster.BackupSchedule{Skipped: true}
+			c.Backups = cluster.BackupSchedule{Skipped: true, Set: schedule.SetAt(tx.State(), c.Backups.Set, now)}
 			return record.RequireFormat(tx.State(), cluster.Format5, "skipping a container")
-		case r.Schedule == "" && c.Backups.Policy != "":
+		case r.Schedule == "" && c.Backups.Policy != "" && !unknown:
 			return rpcerr.Refuse("container %s: it has no schedule of its own, and follows that of %s; %s leaves it out",
 				record.Label(*c), c.Backups.Policy, cluster.ContainerRef(c.CTID).Do("backup-schedule skip"))
 		case r.Schedule == "":

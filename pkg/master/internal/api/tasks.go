@@ -113,10 +113,26 @@ func (s *Server) BackupToRepository(ctx context.Context, r *vzpb.RepositoryReque
 	if err := cluster.ValidateRepository(r.Repository); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return s.openTask(ctx, "BackupToRepository", r, r.Name, func(tx *store.Tx, _ cluster.Container) (cluster.Task, error) {
-		exclude, err := exclusions(tx.State(), r.Exclude)
-		return cluster.Task{Kind: cluster.TaskBackup, Repository: r.Repository, Keep: retention(r.Keep), Exclude: exclude}, err
+	var warnings []string
+	out, err := s.openTask(ctx, "BackupToRepository", r, r.Name, func(tx *store.Tx, c cluster.Container) (t cluster.Task, err error) {
+		t = cluster.Task{Kind: cluster.TaskBackup, Repository: r.Repository}
+		t.Keep, warnings = keepByHand(c, r)
+		t.Exclude, err = exclusions(tx.State(), r.Exclude)
+		return t, err
 	})
+	return warn(out, cluster.CodeLeftOut, warnings...), err
+}
+
+// keepByHand widens the retention of a backup by hand, so that it removes nothing that c's schedule is to keep.
+func keepByHand(c cluster.Container, r *vzpb.RepositoryRequest) (_ cluster.Retention, warnings []string) {
+	asked := retention(r.Keep)
+	if asked == (cluster.Retention{}) {
+		return asked, nil
+	}
+	if c.ScheduleUnknown {
+		return cluster.Retention{}, []string{"all its backups stay, since it was adopted without its schedule; 'backup-schedule set' or 'backup-schedule delete' ends that"}
+	}
+	return asked, nil
 }
 
 // amend changes a container's record, whether or not it is locked.

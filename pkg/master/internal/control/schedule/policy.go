@@ -30,6 +30,9 @@ func Inherited(policies record.Getter[cluster.BackupPolicy], c *cluster.Containe
 	if !ok || c.State == cluster.ContainerFailed {
 		return cluster.BackupSchedule{}, b.Policy != ""
 	}
+	if c.ScheduleUnknown { // its own may have kept more
+		p.Keep, p.Set = cluster.Retention{}, time.Time{}
+	}
 	if b.Repository != p.Repository {
 		b = cluster.BackupSchedule{Repository: p.Repository}
 	}
