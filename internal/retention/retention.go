@@ -37,7 +37,7 @@ func Judge(all []cluster.StoredBackup, e cluster.Expiry, pinned []string, open f
 		return v // the expiry is out of date
 	}
 	keep := wanted(series, e.Keep)
-	if i := forgottenSchedule(series, e.Keep); i >= 0 {
+	if i := forgottenSchedule(series); i >= 0 {
 		v.spare(series[i], cluster.SparedSchedule)
 		for j, also := range wanted(series, series[i].Schedule.Keep) {
 			keep[j] = keep[j] || also || j == i
@@ -70,7 +70,7 @@ func (v *Verdict) spare(b cluster.StoredBackup, why cluster.SparedReason) {
 
 // forgottenSchedule finds a backup whose schedule was set after the one that is being applied, and keeps others: the masters were restored.
 // It returns -1 if there is none.
-func forgottenSchedule(series []cluster.StoredBackup, keep cluster.Retention) int {
+func forgottenSchedule(series []cluster.StoredBackup) int {
 	latest := series[0]
 	last, newest := 0, latest.Schedule.Set
 	for i, b := range series {
@@ -83,7 +83,7 @@ func forgottenSchedule(series []cluster.StoredBackup, keep cluster.Retention) in
 			last, newest = i, set
 		}
 	}
-	if latest.Task == 0 || latest.Schedule.Keep != keep || series[last].Schedule.Keep == keep {
+	if latest.Task == 0 || latest.Schedule.Keep == (cluster.Retention{}) || series[last].Schedule.Keep == latest.Schedule.Keep {
 		return -1
 	}
 	return last

@@ -60,6 +60,9 @@ func TestOnlyASuccessorDisplaces(t *testing.T) {
 		"a schedule was forgotten": {func(b backups) {
 			b[1].Schedule, b[3].Schedule = cluster.BackupSchedule{Set: later, Keep: policy{Last: 2}}, cluster.BackupSchedule{Set: monday, Keep: one}
 		}, "a b:schedule"},
+		"and the latest is by hand": {func(b backups) {
+			b[1].Schedule, b[3].Schedule = cluster.BackupSchedule{Set: later, Keep: policy{Last: 2}}, cluster.BackupSchedule{Set: monday, Keep: policy{Daily: 1}}
+		}, "a b:schedule"},
 		"a time without one was forgotten": {func(b backups) { b[3].Schedule = daily(monday) }, " c:schedule"},
 		"it had none before":               {func(b backups) { b[3].Schedule = daily(b[3].Taken) }, "cba"},
 		"a schedule was changed": {func(b backups) {

@@ -24,9 +24,10 @@ func Run[Req client.Keyed](ctx context.Context, a *app.Invocation, o *app.Order,
 	if err != nil {
 		return err
 	}
-	if o.Detach {
+	if follow.Warned(a, d); o.Detach {
 		return follow.Done(a, o, d, string(d.Task.Kind), "")
 	}
+	d.Warnings, d.WarningDiagnostics = nil, nil
 	return Finish(ctx, a, o, d)
 }
 

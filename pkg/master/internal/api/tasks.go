@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -132,7 +133,13 @@ func keepByHand(c cluster.Container, r *vzpb.RepositoryRequest) (_ cluster.Reten
 	if c.ScheduleUnknown {
 		return cluster.Retention{}, []string{"all its backups stay, since it was adopted without its schedule; 'backup-schedule set' or 'backup-schedule delete' ends that"}
 	}
-	return asked, nil
+	also := c.Backups.Keep
+	both := cluster.Retention{Last: max(asked.Last, also.Last), Hourly: max(asked.Hourly, also.Hourly), Daily: max(asked.Daily, also.Daily),
+		Weekly: max(asked.Weekly, also.Weekly), Monthly: max(asked.Monthly, also.Monthly), Yearly: max(asked.Yearly, also.Yearly)}
+	if c.Backups.Repository != r.Repository || both == asked {
+		return asked, nil
+	}
+	return both, []string{"the backups that its schedule keeps stay too (" + strings.Join(also.Flags(), " ") + "); to keep fewer, change the schedule"}
 }
 
 // amend changes a container's record, whether or not it is locked.
