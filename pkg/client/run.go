@@ -25,7 +25,7 @@ type StopOptions struct {
 	Timeout time.Duration // how long its init may take until it is killed; default: the cluster's
 }
 
-// Stop stops a container. Stopping one that is stopped changes nothing.
+// Stop stops a container. Stopping one that is stopped changes nothing, but Force discards the memory of a suspended one.
 func (c *Client) Stop(ctx context.Context, name string, o StopOptions) (*ContainerOperation, error) {
 	req := &vzpb.ContainerOpRequest{OpKey: Key(ctx), Name: name, Force: o.Force, TimeoutNs: int64(o.Timeout)}
 	return begin(ctx, c, vzpb.ClusterClient.StopContainer, req, "stop", c.awaitRun(cluster.WantStopped))
@@ -41,8 +41,9 @@ func (c *Client) awaitRun(want cluster.RunState) containerWait {
 	}
 }
 
-// Restart stops a container and starts it again; one that does not run is started. It returns when the stop has ended, and the operation
-// ends with the start. The masters finish it if ctx ends before. Those before store format 6 cannot, and the container then stays stopped.
+// Restart stops a container and starts it again; one that does not run is started, and a suspended one is refused. It returns when the stop has
+// ended, and the operation ends with the start. The masters finish it if ctx ends before.
+// Those before store format 6 cannot, and the container then stays stopped.
 func (c *Client) Restart(ctx context.Context, name string, o StopOptions) (*ContainerOperation, error) {
 	key := Key(ctx)
 	if err := c.RequireFormat(ctx, cluster.Format6, "restart"); Is(err, Conflict) {
@@ -96,6 +97,9 @@ func (c *Client) stopAndStart(ctx context.Context, key, name string, o StopOptio
 	if unknown != nil && !Is(unknown, NotFound) {
 		return nil, unknown
 	}
+	if err := awake(s.Container); err != nil && unknown != nil {
+		return nil, err
+	}
 	if unknown == nil || s.State != cluster.ContainerRunning && s.Want != cluster.WantRunning { // a repeated call is past its stop
 		return c.Start(WithKey(ctx, key), s.CTID)
 	}
@@ -110,10 +114,22 @@ func (c *Client) stopAndStart(ctx context.Context, key, name string, o StopOptio
 	return op, nil
 }
 
-// WhileRunning calls f while the container runs. One that is stopped is started before, and stopped afterwards.
+// awake refuses a suspended container, whose start would use up its saved memory.
+func awake(c cluster.Container) error {
+	if !c.IsSuspended() {
+		return nil
+	}
+	return clienterr.Errorf(Conflict, "container %s: it is suspended; resume it first, or discard its memory with 'stop --force %s'", plaintext.Title(&c), c.CTID).
+		Because(cluster.Diagnose(cluster.CodeSuspended, cluster.ContainerRef(c.CTID)))
+}
+
+// WhileRunning calls f while the container runs. One that is stopped is started before, and stopped afterwards. A suspended one is refused.
 func (c *Client) WhileRunning(ctx context.Context, of cluster.Container, f func() error) error {
 	if of.State != cluster.ContainerStopped || of.Want == cluster.WantRunning {
 		return f()
+	}
+	if err := awake(of); err != nil {
+		return err
 	}
 	starting, cancel := context.WithTimeout(WithKey(ctx, ""), stepWait)
 	defer cancel()

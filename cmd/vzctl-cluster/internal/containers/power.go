@@ -19,12 +19,21 @@ import (
 // power is a command that changes whether containers run.
 type power struct {
 	action, done string
-	result       func(node string) string
+	result       func(lookup.ContainerDoc) string
 	one          func(context.Context, *app.Invocation, *app.Order, *vzpb.ContainerOpRequest) (lookup.ContainerDoc, error)
 }
 
+func runs(d lookup.ContainerDoc) string { return "runs on " + d.Node }
+
+func stopped(d lookup.ContainerDoc) string {
+	if d.IsSuspended() {
+		return "stays suspended"
+	}
+	return "is stopped"
+}
+
 func StartCommand(a *app.Invocation) *cobra.Command {
-	return power{cluster.BatchStart, "started", func(node string) string { return "runs on " + node }, start}.command(a, &cobra.Command{
+	return power{cluster.BatchStart, "started", runs, start}.command(a, &cobra.Command{
 		Short:   "start containers",
 		Long:    "start containers. Of several, those with a higher --bootorder are started first.",
 		Example: "  vzctl-cluster start web1 web2\n  vzctl-cluster start --tag shop",
@@ -32,19 +41,20 @@ func StartCommand(a *app.Invocation) *cobra.Command {
 }
 
 func StopCommand(a *app.Invocation) *cobra.Command {
-	return power{cluster.BatchStop, "stopped", func(string) string { return "is stopped" }, stop}.command(a, &cobra.Command{
-		Short:   "shut containers down, and kill those that take too long",
-		Long:    "shut containers down, and kill those that take too long. Of several, those with a higher --bootorder are stopped last.",
+	return power{cluster.BatchStop, "stopped", stopped, stop}.command(a, &cobra.Command{
+		Short: "shut containers down, and kill those that take too long",
+		Long: "shut containers down, and kill those that take too long. Of several, those with a higher --bootorder are stopped last.\n" +
+			"A suspended container stays so, unless --force discards its saved memory.",
 		Example: "  vzctl-cluster stop web1 web2\n  vzctl-cluster stop --tag test --node n1",
 	})
 }
 
-var restarting = power{cluster.BatchRestart, "restarted", func(node string) string { return "runs on " + node + " (restarted)" }, restart}
+var restarting = power{cluster.BatchRestart, "restarted", func(d lookup.ContainerDoc) string { return runs(d) + " (restarted)" }, restart}
 
 func RestartCommand(a *app.Invocation) *cobra.Command {
 	return restarting.command(a, &cobra.Command{
 		Short: "stop and start containers; one that does not run is started",
-		Long:  "stop and start containers; one that does not run is started. Of several, those with a higher --bootorder are restarted first.",
+		Long:  "stop and start containers; one that does not run is started, and a suspended one is refused. Of several, those with a higher --bootorder are restarted first.",
 	})
 }
 
@@ -84,12 +94,12 @@ func (p power) command(a *app.Invocation, cmd *cobra.Command) *cobra.Command {
 				return cli.Errorf(cli.Conflict, "container %s was %s, but its node %s does not report now", cli.Title(&d.Container), p.done, d.Node)
 			}
 			d.Warn(it.Warning, it.Diagnostic)
-			return follow.Done(a, o, follow.Warned(a, d), p.action, p.result(d.Node))
+			return follow.Done(a, o, follow.Warned(a, d), p.action, p.result(d))
 		}
 		return follow.Each(ctx, a, &o, which.Request(&o, args, &vzpb.RunBatchRequest{Action: p.action, Stop: req}), follow.Several{Done: p.done, Show: show})
 	}
 	if p.action != cluster.BatchStart {
-		f.BoolVar(&req.Force, "fast", false, "kill it at once, without a clean shutdown")
+		f.BoolVar(&req.Force, "fast", false, "kill it at once, without a clean shutdown"+app.When(p.action == cluster.BatchStop, "; discard saved memory"))
 		f.BoolVar(&req.Force, "force", false, "the same as --fast")
 		f.Var(app.DurationFlag(&req.TimeoutNs), "stop-timeout", "how long its init may take until it is killed (default 1m)")
 	} else {
@@ -109,7 +119,7 @@ func (p power) single(ctx context.Context, a *app.Invocation, o *app.Order, req 
 	if o.DryRun {
 		d = follow.Warned(a, d)
 	}
-	return follow.Done(a, o, d, p.action, p.result(d.Node))
+	return follow.Done(a, o, d, p.action, p.result(d))
 }
 
 // Start orders a start and waits for it as o says.

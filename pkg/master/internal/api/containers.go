@@ -162,12 +162,16 @@ func (s *Server) stop(ctx context.Context, method string, r *vzpb.ContainerOpReq
 	if timeout < 0 || timeout > maxStopTimeout {
 		return nil, rpcerr.Invalid("timeout", timeout.String(), "out of range: 0 to "+maxStopTimeout.String(), "for example --stop-timeout 60s")
 	}
-	return s.change(ctx, method, r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
-		switch {
+	var warnings []string
+	out, err := s.change(ctx, method, r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
+		switch warnings = nil; {
 		case !restart:
 		case starting(*c): // with a stop order its record would pass for that of a stopped one
 			return cmp.Or(reachable(tx, *c), rpcerr.RefuseForNow("container %s: its start has not ended; wait for that, or stop it", record.Label(*c)))
 		case c.State != cluster.ContainerRunning:
+			if err := record.Awake(*c); err != nil { // its start would boot nothing
+				return err
+			}
 			return orderStart(tx, c)
 		default:
 			if err := record.HasItsGroups(tx.State(), *c); err != nil {
@@ -176,9 +180,12 @@ func (s *Server) stop(ctx context.Context, method string, r *vzpb.ContainerOpReq
 			record.DoubtGuard(c)
 		}
 		err := orderStop(tx, c, r.Force, cmp.Or(timeout, record.DefaultStopTimeout))
-		c.Reboot = restart
+		if c.Reboot = restart; c.IsSuspended() && c.State != cluster.ContainerRunning {
+			warnings = []string{fmt.Sprintf("its next start resumes its saved memory; 'stop --force %s' discards that", c.CTID)}
+		}
 		return err
 	})
+	return warn(out, cluster.CodeSuspended, warnings...), err
 }
 
 func orderStop(tx *store.Tx, c *cluster.Container, force bool, timeout time.Duration) error {
