@@ -16,6 +16,9 @@ import (
 // Jump is added to every epoch, id counter and to the terms: far more than a cluster can have counted on from the snapshot.
 const Jump = 1_000_000
 
+// idCounters are those whose values nodes, certificates or users know.
+var idCounters = []string{store.MigrationCounter, "network", "batch", "maintenance", "rolling", "plan", "gossip-key", "enrolment"}
+
 // Count is how many records of each kind there are.
 func Count(data map[string]store.KV) map[string]int {
 	n := map[string]int{}
@@ -45,10 +48,13 @@ func Reborn(data map[string]store.KV, term uint64) (map[string]store.KV, error) 
 	if _, ok := out[store.MetaKey]; !ok {
 		return nil, errors.New("it holds no cluster: none was ever created there")
 	}
-	// Nobody had been moved yet when the snapshot was taken; since then the nodes may have seen the first ids.
-	key := store.CounterKey(store.MigrationCounter)
-	if _, ok := out[key]; !ok {
-		value, err := json.Marshal(store.Counter{Name: store.MigrationCounter, Value: Jump})
+	// A counter that was unused when the snapshot was taken may have given its first ids since.
+	for _, name := range idCounters {
+		key := store.CounterKey(name)
+		if _, ok := out[key]; ok {
+			continue
+		}
+		value, err := json.Marshal(store.Counter{Name: name, Value: Jump})
 		if err != nil {
 			return nil, err
 		}

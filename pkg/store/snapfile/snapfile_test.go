@@ -115,9 +115,10 @@ func TestReborn(t *testing.T) {
 	if data, err = Reborn(unmoved, 5); err != nil {
 		t.Fatal(err)
 	}
-	get("counter/migration", &n)
-	if n.Value != Jump {
-		t.Errorf("the ids of migrations that came after the snapshot may be given again: %+v", n)
+	for _, name := range []string{"migration", "network", "batch", "maintenance", "rolling", "plan", "gossip-key"} {
+		if get("counter/"+name, &n); n.Value != Jump {
+			t.Errorf("ids that came after the snapshot may be given again: %+v", n)
+		}
 	}
 	if _, err := Reborn(map[string]store.KV{}, 1); err == nil {
 		t.Error("a state without a cluster was taken")

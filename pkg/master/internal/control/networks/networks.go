@@ -3,6 +3,7 @@ package networks
 
 import (
 	"cmp"
+	"hash/crc32"
 	"maps"
 	"net/netip"
 	"slices"
@@ -15,10 +16,29 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/store/snapfile"
 )
 
 // firstVNI is where automatic VXLAN network identifiers begin: above those that are commonly mapped to VLANs.
 const firstVNI = 100_000
+
+// automaticVNIs is how many there are.
+const automaticVNIs = 1<<24 - firstVNI
+
+// nextID returns an ID for a new network. Forgotten ones live on in the nodes' bridges, also on silent nodes, and one snapshot can be
+// restored twice. So each restore counts from a random place, which its new cluster ID gives.
+func nextID(tx *store.Tx, others []cluster.NetworkDef) uint64 {
+	const places = 1_000_000_000 // the ID is part of device names, and of handles of 32 bits
+	var base uint64
+	if meta, _ := tx.State().Meta(); meta.TermBase >= snapfile.Jump {
+		base = uint64(crc32.ChecksumIEEE([]byte(meta.ClusterID))) % places
+	}
+	for {
+		if id := base + tx.Next("network"); !slices.ContainsFunc(others, func(o cluster.NetworkDef) bool { return o.ID == id }) {
+			return id
+		}
+	}
+}
 
 // Create completes a network and stores it. The caller holds the allocator's lock.
 func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
@@ -39,7 +59,7 @@ func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
 	if _, ok := tx.Networks().Get(def.Name); ok {
 		return status.Errorf(codes.AlreadyExists, "network %s exists already; choose another name", def.Name)
 	}
-	def.ID, def.Created = tx.Next("network"), now
+	def.ID, def.Created = nextID(tx, others), now
 	if def.Driver == cluster.DriverVXLAN {
 		if err := completeOverlay(tx.State(), &def, others); err != nil {
 			return err
@@ -78,8 +98,8 @@ func checkNodes(tx *store.Tx, def cluster.NetworkDef) error {
 
 // completeOverlay chooses the VNI, the MTU and the gateway, unless they were given.
 func completeOverlay(st *store.State, def *cluster.NetworkDef, others []cluster.NetworkDef) error {
-	for vni := firstVNI + int(def.ID); def.VNI == 0; vni++ {
-		if !slices.ContainsFunc(others, func(o cluster.NetworkDef) bool { return o.VNI == vni }) {
+	for n := def.ID; def.VNI == 0; n++ {
+		if vni := firstVNI + int(n%automaticVNIs); !slices.ContainsFunc(others, func(o cluster.NetworkDef) bool { return o.VNI == vni }) {
 			def.VNI = vni
 		}
 	}
