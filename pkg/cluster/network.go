@@ -207,6 +207,8 @@ type NodeNet struct {
 	Host HostNet `json:"host,omitzero"`
 	// Gateways is its fitness as the gateway of overlays. Since [Format5].
 	Gateways NodeGateways `json:"gateways,omitzero"`
+	// Stranded are the CTIDs of containers on the bridge of a network that the masters no longer have. Since [Format6].
+	Stranded []string `json:"stranded,omitempty"`
 }
 
 // Has tells whether a network is set up.
@@ -215,13 +217,13 @@ func (n NodeNet) Has(network string) bool { return slices.Contains(n.Networks, n
 // Equal compares two reports.
 func (n NodeNet) Equal(o NodeNet) bool {
 	return slices.Equal(n.Networks, o.Networks) && maps.Equal(n.Problems, o.Problems) && n.Underlay == o.Underlay && n.MTU == o.MTU && slices.Equal(n.Bridge, o.Bridge) &&
-		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing && n.Host.Equal(o.Host) && n.Gateways.Equal(o.Gateways)
+		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing && n.Host.Equal(o.Host) && n.Gateways.Equal(o.Gateways) && slices.Equal(n.Stranded, o.Stranded)
 }
 
 // Clone returns a deep copy.
 func (n NodeNet) Clone() NodeNet {
 	n.Networks, n.Problems, n.Bridge = slices.Clone(n.Networks), maps.Clone(n.Problems), slices.Clone(n.Bridge)
-	n.Host, n.Gateways.Unfit = n.Host.Clone(), maps.Clone(n.Gateways.Unfit)
+	n.Host, n.Gateways.Unfit, n.Stranded = n.Host.Clone(), maps.Clone(n.Gateways.Unfit), slices.Clone(n.Stranded)
 	return n
 }
 

@@ -44,6 +44,7 @@ type agent struct {
 	stored     []cluster.StoredBackup
 	surveyed   []cluster.StorageDirectory
 	replicas   []byte // cluster.ReplicaReports
+	inventory  []byte // cluster.Inventory
 	templates  []string
 	wanted     *vzpb.Directive   // the last complete one
 	failed     map[string]string // containers that it can't create, and why: reported for as long as they are wanted
@@ -179,7 +180,7 @@ func (a *agent) report(seq uint64) *vzpb.Report {
 	defer a.mu.Unlock()
 	info, _ := json.Marshal(a.info)
 	r := &vzpb.Report{Seq: seq, Node: a.name, BootId: a.boot, AgentStarts: a.starts, InfoJson: info, Templates: slices.Clone(a.templates),
-		ListsRemains: a.remains, ReplicasJson: a.replicas, Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks), Prunes: slices.Clone(a.prunes)}
+		ListsRemains: a.remains, ReplicasJson: a.replicas, InventoryJson: a.inventory, Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks), Prunes: slices.Clone(a.prunes)}
 	if a.host != nil {
 		r.Host = a.host()
 	}

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -37,7 +38,7 @@ func hostNetworks(s *Snapshot, f found) {
 	}
 	for c := range s.containers {
 		n := nodes[c.Node]
-		if n == nil || slices.ContainsFunc(c.Spec.Net.Needs(), func(name string) bool { return !n.Info.Net.Has(name) }) {
+		if n == nil || lostNetworks(s, c, n, f) || slices.ContainsFunc(c.Spec.Net.Needs(), func(name string) bool { return !n.Info.Net.Has(name) }) {
 			continue
 		}
 		if why := n.Info.CannotConnect(c.Spec.Net); why != "" {
@@ -45,4 +46,23 @@ func hostNetworks(s *Snapshot, f found) {
 				Do: "correct that on the host, or migrate the container"})
 		}
 	}
+}
+
+// lostNetworks finds, and tells, whether c is in a network that restored masters have forgotten.
+func lostNetworks(s *Snapshot, c *cluster.Container, n *Node, f found) (lost bool) {
+	report := func(text, do string) { // without the code's action, since no migration helps
+		lost = true
+		f(cluster.Finding{Code: "cut-off", Object: title(*c), Passing: true, Text: text, Do: do,
+			Diagnostic: cluster.Diagnostic{Code: "cut-off", Object: cluster.ContainerRef(c.CTID)}})
+	}
+	for _, name := range c.Spec.Net.Needs() {
+		if name != cluster.DefaultNetwork && !slices.ContainsFunc(s.Networks, func(def cluster.NetworkStatus) bool { return def.Name == name }) {
+			report("the masters do not have its network "+name,
+				fmt.Sprintf("'vzctl-cluster network create %s' with its former flags, then 'restart %s' and its other containers", name, c.CTID))
+		}
+	}
+	if !lost && slices.Contains(n.Info.Net.Stranded, c.CTID) {
+		report("it is still attached to an earlier network of the same name, which the masters do not have", fmt.Sprintf("'vzctl-cluster restart %s'", c.CTID))
+	}
+	return lost
 }

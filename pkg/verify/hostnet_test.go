@@ -29,3 +29,11 @@ func TestHostNetworks(t *testing.T) {
 		}
 	}
 }
+
+func TestContainerOnAnEarlierNetwork(t *testing.T) {
+	s := healthy()
+	s.Nodes[0].Info.Net.Stranded = []string{"101"}
+	if all := Check(s); len(all) != 1 || all[0].Code != "cut-off" || !strings.Contains(all[0].Do, "restart 101") {
+		t.Errorf("%+v", all)
+	}
+}

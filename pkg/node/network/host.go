@@ -83,10 +83,11 @@ func (h *Host) syncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {
 	}
 	var err error
 	if defs != h.tidy { // listing the devices of a full node is expensive
-		var left bool
-		if left, err = removeOthers(*defs); !left && err == nil { // first: a new network may have the VNI or VLAN of one that is gone
+		var left []string
+		if left, err = removeOthers(*defs); len(left) == 0 && err == nil { // first: a new network may have the VNI or VLAN of one that is gone
 			h.tidy = defs
 		}
+		status.Stranded = ownersOf(left)
 	}
 	for _, n := range *defs {
 		_, err := h.setUp(n)
@@ -120,8 +121,8 @@ func redump[T any](dump func() (T, error)) (v T, err error) {
 	return v, err
 }
 
-// removeOthers deletes the devices of networks that are not listed, and tells whether one is left because a container is attached.
-func removeOthers(networks []cluster.NodeNetwork) (left bool, err error) {
+// removeOthers deletes the devices of networks that are not listed, but for those to which something is attached. It returns those ports.
+func removeOthers(networks []cluster.NodeNetwork) (left []string, err error) {
 	links, err := redump(netlink.LinkList)
 	errs := []error{err}
 	for _, br := range links {
@@ -130,14 +131,29 @@ func removeOthers(networks []cluster.NodeNetwork) (left bool, err error) {
 		if !ok || err != nil || br.Type() != "bridge" || slices.ContainsFunc(networks, func(n cluster.NodeNetwork) bool { return n.ID == id }) {
 			continue
 		}
-		port := deviceName(portPrefix, id)
-		if slices.ContainsFunc(ports(links, br), func(l netlink.Link) bool { return l.Attrs().Name != port }) {
-			left = true
-			continue
+		port, before := deviceName(portPrefix, id), len(left)
+		for _, l := range ports(links, br) {
+			if l.Attrs().Name != port {
+				left = append(left, l.Attrs().Name)
+			}
 		}
-		errs = append(errs, resignGateway(id, br), Detach(port), Detach(br.Attrs().Name))
+		if len(left) == before {
+			errs = append(errs, resignGateway(id, br), Detach(port), Detach(br.Attrs().Name))
+		}
 	}
 	return left, errors.Join(errs...)
+}
+
+// ownersOf returns the containers that have one of these devices as the host's end of an interface.
+func ownersOf(devices []string) (ctids []string) {
+	for _, name := range devices {
+		first, _, _ := strings.Cut(name, ".")
+		if ctid, ok := strings.CutPrefix(first, hostPrefix); ok && cluster.ValidateCTID(ctid) == nil {
+			ctids = append(ctids, ctid)
+		}
+	}
+	slices.Sort(ctids)
+	return slices.Compact(ctids)
 }
 
 // linkWith finds the device that has an address.

@@ -3,6 +3,7 @@ package network
 import (
 	"net/netip"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -25,5 +26,18 @@ func TestHostReportsItsBridges(t *testing.T) {
 	must(t, exec.Command("ip", "address", "add", "10.213.0.1/16", "dev", c.Bridge).Run())
 	if got := sync().Net.Host; got.Gateway.String() != h.Gateway || len(got.Bridges) != 1 {
 		t.Errorf("with the gateway's address: %+v", got)
+	}
+}
+
+func TestHostReportsContainersOfAForgottenNetwork(t *testing.T) {
+	c, _ := bridged(t)
+	h := &Host{Bridge: c.Bridge}
+	h.Define(nil)
+	ipLink(t, "add vzn7 up type bridge")
+	for _, step := range [][2]string{{"add vz900.1 master vzn7 type veth peer name inside", "900"}, {"del vz900.1", ""}} {
+		ipLink(t, step[0])
+		if status, err := h.Sync(netip.Addr{}); err != nil || strings.Join(status.Stranded, ",") != step[1] {
+			t.Errorf("after ip link %s: %q, %v", step[0], status.Stranded, err)
+		}
 	}
 }

@@ -26,12 +26,15 @@ func AdoptCommand(a *app.Invocation) *cobra.Command {
 
 func adopt(ctx context.Context, a *app.Invocation, o *app.Order, ctid string) error {
 	d, err := follow.Submit(ctx, a, vzpb.ClusterClient.AdoptContainer, &vzpb.AdoptRequest{OpKey: o.Key(), Name: ctid})
+	accepted := d
 	if o.Wait = app.OrderWait; err == nil {
 		d, err = follow.Container(ctx, a, o, d.CTID, "the search for it", func(c *cluster.Container) (bool, error) { return !c.Adopt || c.Reason != "", nil })
 	}
 	if err != nil {
 		return err
 	}
+	d.Warnings, d.WarningDiagnostics = accepted.Warnings, accepted.WarningDiagnostics
+	follow.Warned(a, d)
 	a.Warn("nodes do not know its forwarded ports and its backup schedule; check them. None of its backups expires until 'backup-schedule set' or 'delete'")
 	if d.Adopt || d.Missing {
 		return follow.Done(a, o, d, "", fmt.Sprintf("has a record again (%s); 'copies %s' lists what it can go on from", d.Reason, d.CTID))

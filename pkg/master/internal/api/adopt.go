@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -62,7 +63,14 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 	if err != nil {
 		return nil, err
 	}
-	return s.containerNow(st, ctid)
+	out, err := s.containerNow(st, ctid)
+	c, _ := st.Containers().Get(ctid)
+	for _, name := range c.Spec.Net.Needs() {
+		if _, ok := st.Networks().Get(name); !ok && name != cluster.DefaultNetwork {
+			warn(out, cluster.CodeLeftOut, fmt.Sprintf("the masters do not have its network %s; run 'network create %[1]s' with its former flags, then 'restart %s'", name, ctid))
+		}
+	}
+	return out, err
 }
 
 // recordFromNodes makes a container's record from the newest that a node has, or has left on shared storage.

@@ -107,7 +107,7 @@ func storable(r *session.Report, format int) *session.Report {
 	}
 	older := *r
 	older.Info.Features.CPUID, older.Info.Twins, older.Info.Net.Host.NoDNS, older.Info.FoldsNames = nil, "", nil, false
-	if older.Info.Paths, older.Inventory.Lacks = nil, nil; format == cluster.Format5 {
+	if older.Info.Paths, older.Info.Net.Stranded, older.Inventory.Lacks = nil, nil, nil; format == cluster.Format5 {
 		return &older
 	}
 	older.Info.Net.Addresses, older.Info.Net.AntiSpoofing = "", false
