@@ -30,7 +30,7 @@ type Counters struct {
 
 	// IOPrioUnenforced: no I/O scheduler of the container's disk weighs cgroups.
 	IOPrioUnenforced bool `json:"ioprio_unenforced,omitempty"`
-	// RootReadOnly: the file system that holds the container's root takes no writes. It is reported, and never stored.
+	// RootReadOnly: the file system of the container's root or of a volume takes no writes. It is reported, and never stored.
 	RootReadOnly bool `json:"root_read_only,omitempty"`
 }
 

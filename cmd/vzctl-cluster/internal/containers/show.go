@@ -48,7 +48,7 @@ func show(ctx context.Context, a *app.Invocation, name string) error {
 		status += fmt.Sprintf(": node %s does not report; it was %s", d.Node, d.State)
 	}
 	if u := d.Usage; u != nil && u.Counters != nil && u.Counters.RootReadOnly {
-		status += ", but its root is read-only; 'verify' says what to do"
+		status += ", but its root" + app.When(len(d.Spec.Volumes) > 0, " or a volume") + " is read-only; 'verify' says what to do"
 	}
 	if g := d.GuestNetwork(); g != nil && len(g.Missing) > 0 {
 		status += ", but part of its network is missing; 'verify' says what to do"

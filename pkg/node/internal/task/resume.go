@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -29,9 +30,21 @@ func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) (warning
 		return r.boxes.Boot(ctx, c)
 	}
 	if warning, err = r.resumeSuspended(ctx, c); err != nil {
-		return "", fmt.Errorf("resume: %w; to discard its memory and boot it instead, run 'stop --force %s' and start it", err, c.CTID)
+		return "", fmt.Errorf("resume: %w; %sto discard its memory and boot it instead, run 'stop --force %s' and start it", err, r.resumeAgain(c, err), c.CTID)
 	}
 	return warning, nil
+}
+
+// resumeAgain is the advice that saves the memory, unless that is damaged or used up.
+func (r *Runner) resumeAgain(c cluster.Container, err error) string {
+	switch {
+	case errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrTruncated), errors.Is(err, backup.ErrNotBackup),
+		!r.hasSnapshotFile(c, cluster.MemoryFile(c.Suspended.ID)):
+		return ""
+	case errors.Is(err, syscall.ENOSPC):
+		return fmt.Sprintf("free space on its node and run 'resume %s'; ", c.CTID)
+	}
+	return fmt.Sprintf("correct that and run 'resume %s'; ", c.CTID)
 }
 
 func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) (warning string, err error) {

@@ -3,11 +3,17 @@ package task
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 )
 
 func TestSavedMemoryNeedsTheCPUIDOfItsHost(t *testing.T) {
@@ -52,5 +58,24 @@ func TestSavedMemoryNeedsItsLimits(t *testing.T) {
 		if (err == nil) != (tc.refused == "") || err != nil && !strings.Contains(err.Error(), tc.refused) {
 			t.Errorf("%v, want %q", err, tc.refused)
 		}
+	}
+}
+
+func TestFailedResumeOffersToResumeAgain(t *testing.T) {
+	cfg := hostconfig.Config{DataDir: t.TempDir(), RunDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	store, err := copies.Open(cfg)
+	r, c := New(cfg, store, nil, nil, nil, nil), cluster.Container{CTID: "101", Suspended: cluster.Snapshot{ID: 1}}
+	dir := r.LocalSnapshots(c.CTID)
+	if err := errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, cluster.MemoryFile(1)), []byte("damaged"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.BootOrResume(t.Context(), c); strings.Contains(err.Error(), "'resume 101'") {
+		t.Errorf("with damaged memory: %v", err)
+	}
+	if err := errors.Join(os.RemoveAll(r.scratchBase()), os.WriteFile(r.scratchBase(), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.BootOrResume(t.Context(), c); !strings.Contains(err.Error(), "'resume 101'") {
+		t.Errorf("without scratch space: %v", err)
 	}
 }
