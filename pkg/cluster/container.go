@@ -178,7 +178,7 @@ type Container struct {
 	Missing bool          `json:"missing,omitempty"`
 	Given   []GivenVolume `json:"given,omitempty"`
 	Adopted Lineage       `json:"adopted,omitzero"`
-	// Untraced goes with Missing: restored masters have found no sign of where it was last, so it may run on a host that they do not know.
+	// Untraced goes with Missing: a restore or an adoption has found no sign of where it was last, so it may run on an unknown host.
 	Untraced bool `json:"untraced,omitempty"`
 	// ScheduleUnknown: its record was made from a node's, which has no backup schedule. No backup expires until the operator has chosen one.
 	ScheduleUnknown bool `json:"schedule_unknown,omitempty"`

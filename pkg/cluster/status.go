@@ -34,4 +34,7 @@ type Gone struct {
 	Created time.Time `json:"created,omitzero"`
 	// FirstEpoch is [Container.FirstEpoch]. It is above Epoch for a container that was forgotten with its node. Store format 6.
 	FirstEpoch Epoch `json:"first_epoch,omitempty"`
+	// IDBase begins the range of IDs of one that was forgotten, which its adoption needs. A privileged one has it for its MAC address.
+	// Store format 6.
+	IDBase uint32 `json:"id_base,omitempty"`
 }

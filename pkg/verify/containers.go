@@ -82,7 +82,7 @@ func missingCopies(s *Snapshot, f found) {
 		}
 		do := fmt.Sprintf("look at /vz/private/%s on that host: was a disk not mounted? If it is lost, 'vzctl-cluster copies %[1]s' lists what it can go on from", c.CTID)
 		if c.Untraced {
-			do = fmt.Sprintf("it may be on a host that the restored records lack. If no such host runs, 'vzctl-cluster copies %s' lists what it can go on from", c.CTID)
+			do = fmt.Sprintf("it may be on a host that the masters do not know. If no such host runs, 'vzctl-cluster copies %s' lists what it can go on from", c.CTID)
 		} else if r := s.Replicas[c.CTID]; r != nil && r.Ready && c.Missing && c.State == cluster.ContainerStopped {
 			do += fmt.Sprintf(", and 'vzctl-cluster failover %s' takes its replica on %s", c.CTID, r.Node)
 		}

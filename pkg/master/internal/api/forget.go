@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -122,7 +123,7 @@ func forget(tx *store.Tx, c cluster.Container, to string, now time.Time) error {
 	}
 	gone := record.Tombstone(tx.State(), c, now)
 	if (c.State != cluster.ContainerDestroying || c.Adopt) && tx.State().FormatInForce() >= cluster.Format6 {
-		gone.FirstEpoch = c.Epoch + 1
+		gone.FirstEpoch, gone.IDBase = c.Epoch+1, placement.RangeOf(c)
 	}
 	tx.Containers().Delete(c.CTID)
 	tx.Gone().Put(gone)

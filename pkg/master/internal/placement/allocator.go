@@ -68,7 +68,7 @@ func newAllocator(both *shared, s *store.Store, reports Reports, overcommit floa
 	return &Allocator{shared: both, store: s, reports: reports, overcommit: overcommit, tentative: map[string]bool{}, planned: newPlanned(),
 		hosts: map[string]scheduler.Node{}, open: map[string]cluster.Migration{},
 		at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
-		taken: taken{ctids: numbers{map[int]int{}, cluster.MinCTID}, slots: numbers{map[int]int{}, 0}, names: map[string]string{},
+		taken: taken{ctids: numbers{map[int]int{}, cluster.MinCTID}, slots: numbers{map[int]int{}, 0}, names: map[string]string{}, forgotten: map[string]uint32{},
 			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{}, disk: map[string]uint64{}, records: map[string]int{},
 			on: map[string]map[string]bool{}, starts: map[string]time.Time{}, poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
 }
@@ -202,6 +202,7 @@ func (a *Allocator) sync(st *store.State) {
 	gone, forgotten := st.Gone().Since(a.at.Gone())
 	for _, ctid := range forgotten {
 		a.taken.ctids.free(ctidNumber(ctid))
+		delete(a.taken.forgotten, ctid)
 	}
 	put, removed := st.Containers().Since(a.at.Containers())
 	for _, ctid := range removed {
@@ -218,6 +219,9 @@ func (a *Allocator) sync(st *store.State) {
 	}
 	for _, g := range gone {
 		a.taken.ctids.take(ctidNumber(g.CTID)) // after its container was removed
+		if delete(a.taken.forgotten, g.CTID); g.IDBase != 0 {
+			a.taken.forgotten[g.CTID] = g.IDBase
+		}
 	}
 	a.syncMigrations(st)
 	a.at = st

@@ -41,6 +41,14 @@ func slotOf(c cluster.Container) (int, bool) {
 
 func idBase(slot int) uint32 { return uint32(firstID + slot*cluster.IDRange) }
 
+// RangeOf returns the first ID of c's slot, also if it is privileged; 0 if it has none.
+func RangeOf(c cluster.Container) uint32 {
+	if slot, ok := slotOf(c); ok {
+		return idBase(slot)
+	}
+	return 0
+}
+
 // macAddr is locally administered, and differs between clusters on one network with good probability.
 func macAddr(clusterID string, slot int) string {
 	h := sha256.Sum256([]byte(clusterID))
@@ -166,9 +174,16 @@ func (a *Allocator) freeCTID(held map[string]session.HeldCopy) (string, error) {
 	return strconv.Itoa(n), nil
 }
 
-// freeSlot returns the lowest slot that no container uses.
+// freeSlot returns the lowest slot that no container uses. Those of forgotten containers, which may yet be adopted, come last.
 func (a *Allocator) freeSlot(avoid map[int]bool) (int, error) {
-	n, ok := a.taken.slots.lowest(maxSlots, func(slot int) bool { return !avoid[slot] })
+	forgotten := map[uint32]bool{}
+	for _, base := range a.taken.forgotten {
+		forgotten[base] = true
+	}
+	n, ok := a.taken.slots.lowest(maxSlots, func(slot int) bool { return !avoid[slot] && !forgotten[idBase(slot)] })
+	if !ok {
+		n, ok = a.taken.slots.lowest(maxSlots, func(slot int) bool { return !avoid[slot] })
+	}
 	if !ok {
 		return 0, rpcerr.Refuse("all %d id ranges are in use; destroy a container", maxSlots)
 	}

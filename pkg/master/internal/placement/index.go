@@ -24,6 +24,8 @@ type taken struct {
 	starts    map[string]time.Time       // by CTID: when it has failed over, if it does not run yet
 	failsOver int                        // see claim
 
+	forgotten map[string]uint32 // by CTID: see [cluster.Gone.IDBase]
+
 	poolNext map[netip.Addr]netip.Addr // by the first address of a pool: no free one is below
 	foreign  map[netip.Addr]time.Time  // in use outside the cluster, until then
 }

@@ -95,7 +95,7 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container, n clust
 // MissingFiles explains [cluster.Container.Missing].
 func MissingFiles(c cluster.Container) string {
 	if c.Untraced {
-		return fmt.Sprintf("no node has reported it since the restore of the records; see 'copies %s' for what it can go on from", c.CTID)
+		return fmt.Sprintf("the masters do not know where it ran last; if no other host runs it, choose one of 'copies %s' and run 'failover %[1]s --from COPY --host-is-off'", c.CTID)
 	}
 	return fmt.Sprintf("node %s does not have its files; mount their disk, or see 'copies %s' for what it can go on from", c.Node, c.CTID)
 }

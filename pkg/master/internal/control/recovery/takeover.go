@@ -94,7 +94,7 @@ func (p Planner) begin(tx *placement.Txn, c cluster.Container, named bool) (t Ta
 		t.Silent, t.Unfenced = []string{c.Node}, failover.Unfenced(c, owner)
 	}
 	if c.Untraced {
-		t.Unfenced = "it may be on a host that the restored records lack"
+		t.Unfenced = "the masters do not know where it ran last"
 	}
 	if c.Adopt {
 		if err := p.find(tx, &t, named); err != nil || t.found {
