@@ -50,7 +50,7 @@ func missingBackups(s *Snapshot, f found) {
 			unlisted++
 		case inUse && b.Schedule == "":
 			note.Text += ", and no schedule covers it"
-			note.Do = fmt.Sprintf("'vzctl-cluster backup-schedule set %s', or 'backup-schedule skip %[1]s' if it needs none", c.CTID)
+			note.Do = fmt.Sprintf("'vzctl-cluster backup-schedule set %s --repository NAME', or 'backup-schedule skip %[1]s' if it needs none", c.CTID)
 			f(note)
 		case b.LastSuccess.IsZero() && b.LastError == "" && !isNew:
 			note.Text += ", and the next is due on " + day(b.Next)

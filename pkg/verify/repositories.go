@@ -27,7 +27,7 @@ func unknownRepositories(s *Snapshot, f found) {
 			continue
 		}
 		finding := cluster.Finding{Code: "repository-unknown", Object: title(*c), Passing: true,
-			Do: fmt.Sprintf("install restic and put %s.env into --restic-dir on every node, or correct the name with 'vzctl-cluster backup-schedule set %s'", name, c.CTID)}
+			Do: fmt.Sprintf("install restic and put %s.env into --restic-dir on every node, or correct the name with 'vzctl-cluster backup-schedule set %s --repository NAME'", name, c.CTID)}
 		switch known := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.KnowsRepository(name) }); {
 		case tells(own) && known:
 			finding.Text = fmt.Sprintf("its backups are scheduled to %s, which its node %s does not know", name, c.Node)
