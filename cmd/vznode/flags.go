@@ -52,7 +52,7 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.container.Watchdog, "watchdog", "", "device, such as /dev/watchdog, that resets the host when the guard is dead or can't stop a container")
 	fs.StringVar(&f.container.ResticDir, "restic-dir", container.DefaultResticDir, "directory with a file NAME.env for each restic repository that backups may go to")
 	fs.StringSliceVar(&f.container.LXCFS, "lxcfs", []string{"cpuinfo", "meminfo", "stat"}, "files of /proc in which containers see their own share, if lxcfs is installed; --lxcfs= for none")
-	fs.StringVar(&f.container.CRIU, "criu", "", "the criu binary (default: $VZCLUSTER_CRIU, else /opt/vz/criu/bin/criu, else criu from PATH)")
+	fs.StringVar(&f.container.CRIU, "criu", "", "the criu binary (default: $VZCLUSTER_CRIU, else that of make deps, else criu from PATH)")
 	fs.Uint64Var(&f.container.Capacity.CPUMilli, "capacity-cpu", 0, "thousandths of a CPU that containers may reserve (default: all)")
 	fs.Uint64Var(&f.container.Capacity.MemoryBytes, "capacity-memory", 0, "bytes of memory that containers may reserve (default: probed)")
 	fs.Uint64Var(&f.container.Capacity.DiskBytes, "capacity-disk", 0, "bytes of disk that containers may reserve (default: probed)")

@@ -31,7 +31,7 @@ func shell(t *testing.T, dir, script string) string {
 
 // imported unpacks a source as a node does for a container whose root is 1000000.
 func imported(t *testing.T, source string) string {
-	r := must((Options{Limit: testLimit}).Open(t.Context(), source, nil))
+	r := must(Open(t.Context(), source, nil, testLimit))
 	defer r.Close()
 	dir := t.TempDir()
 	check(unpack.File(t.Context(), must(r.Template()), dir, unpack.Options{IDBase: 1000000, IDRange: 1 << 16}))
@@ -87,7 +87,7 @@ func TestLayersAreAppliedInOrder(t *testing.T) {
 		"usr/lib/y=y usr/.wh..wh..opq=":  "a=old b=old usr/lib/y=y",
 		"c=>usr/lib/x .wh.usr= usr=file": "a=old b=old c=x usr=file",
 	} {
-		r := must((Options{Limit: testLimit}).Open(t.Context(), layered(t, lower, strings.Fields(upper)), nil))
+		r := must(Open(t.Context(), layered(t, lower, strings.Fields(upper)), nil, testLimit))
 		files := map[string]string{"bin/sh": "", "lib": "->/usr/lib"}
 		for _, f := range strings.Fields(want) {
 			name, content, _ := strings.Cut(f, "=")
@@ -101,7 +101,7 @@ func TestLayersAreAppliedInOrder(t *testing.T) {
 }
 
 func TestDevicesThatAreLeftOutAreNamed(t *testing.T) {
-	r := must((Options{Limit: testLimit}).Open(t.Context(), file(t, rootAt("top/", "top/dev/mem:device", "top/jail/dev/mem:device")), nil))
+	r := must(Open(t.Context(), file(t, rootAt("top/", "top/dev/mem:device", "top/jail/dev/mem:device")), nil, testLimit))
 	defer r.Close()
 	if got := strings.Join(r.Warnings(), " "); !strings.Contains(got, `"/jail/dev/mem"`) || len(r.Warnings()) != 1 {
 		t.Errorf("left out: %s", got)

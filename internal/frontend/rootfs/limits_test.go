@@ -21,7 +21,7 @@ import (
 
 // walked opens a source and reads all of it, as an import does.
 func walked(t *testing.T, source string) error {
-	r, err := (Options{Limit: 1 << 40}).Open(t.Context(), source, nil)
+	r, err := Open(t.Context(), source, nil, 1<<40)
 	if err != nil {
 		return err
 	}

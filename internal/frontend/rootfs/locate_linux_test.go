@@ -31,7 +31,7 @@ func TestSourceIsWhatTheKernelFinds(t *testing.T) {
 	defer held.Close()
 	for _, source := range []string{there + "covered", there + "covered/root.tar", there + "covered/only", there + "partly", dir + "/mntns/covered",
 		fmt.Sprint("/dev/fd/", held.Fd()), dir + "/link/../beside"} {
-		r, err := (Options{Limit: testLimit}).Open(t.Context(), source, nil)
+		r, err := Open(t.Context(), source, nil, testLimit)
 		if err != nil {
 			t.Errorf("%s: %v", source, err)
 			continue

@@ -35,6 +35,11 @@ type Root struct {
 	ids    func(id uint32, group bool) uint32
 }
 
+// Open is [Options.Open] with only a limit.
+func Open(ctx context.Context, source string, stdin io.Reader, limit int64) (*Root, error) {
+	return Options{Limit: limit}.Open(ctx, source, stdin)
+}
+
 // Open finds the root in a file, a directory or a pipe; "-" is stdin.
 func (o Options) Open(ctx context.Context, source string, stdin io.Reader) (_ *Root, err error) {
 	// Not /tmp, which is often in memory.

@@ -211,7 +211,7 @@ func TestPublishedForms(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			temp := t.TempDir()
 			t.Setenv("TMPDIR", temp)
-			r, err := (Options{Limit: testLimit}).Open(t.Context(), source, bytes.NewReader(xz))
+			r, err := Open(t.Context(), source, bytes.NewReader(xz), testLimit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -265,14 +265,14 @@ func TestRefusals(t *testing.T) {
 		"no platform":     {oci(t, "arm64"), "0 images"},
 		"device":          {"/dev/zero", "not a regular file"},
 	} {
-		if _, err := (Options{Limit: testLimit}).Open(t.Context(), c.source, nil); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Open(t.Context(), c.source, nil, testLimit); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", what, err, c.want)
 		}
 	}
 }
 
 func TestRootOfOneProgram(t *testing.T) {
-	r, err := (Options{Limit: testLimit}).Open(t.Context(), file(t, archive(0, "server=\x7fELF")), nil)
+	r, err := Open(t.Context(), file(t, archive(0, "server=\x7fELF")), nil, testLimit)
 	if err != nil {
 		t.Fatal(err)
 	}

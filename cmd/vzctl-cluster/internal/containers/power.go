@@ -101,7 +101,7 @@ func (p power) command(a *app.Invocation, cmd *cobra.Command) *cobra.Command {
 	if p.action != cluster.BatchStart {
 		f.BoolVar(&req.Force, "fast", false, "kill it at once, without a clean shutdown"+app.When(p.action == cluster.BatchStop, "; discard saved memory"))
 		f.BoolVar(&req.Force, "force", false, "the same as --fast")
-		f.Var(app.DurationFlag(&req.TimeoutNs), "stop-timeout", "how long its init may take until it is killed (default 1m)")
+		f.Var(app.DurationFlag(&req.TimeoutNs), "stop-timeout", "how long its init may take until it is killed (default: the cluster's)")
 	} else {
 		f.StringVar(&on, "on", "", "first move it to this `NODE`, or with auto to where it would be created now")
 	}

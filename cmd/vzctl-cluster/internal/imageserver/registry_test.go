@@ -92,7 +92,7 @@ func (s *site) runs(source string) {
 		s.t.Fatal(err)
 	}
 	s.t.Setenv("TMPDIR", s.t.TempDir())
-	root := must((rootfs.Options{Limit: 1 << 20}).Open(s.t.Context(), dir, nil))
+	root := must(rootfs.Open(s.t.Context(), dir, nil, 1<<20))
 	defer root.Close()
 	if got := string(must(root.ReadFile("etc/platform", 100))); got != "linux/amd64" || !root.HasInit() {
 		s.t.Errorf("%s: a root for %s", source, got)
