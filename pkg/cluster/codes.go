@@ -21,6 +21,7 @@ const (
 	CodePartial          = "partial"
 	CodeFailed           = "failed"
 	CodeCancelled        = "cancelled"
+	CodeTaskInDoubt      = "task-in-doubt"
 	CodeWaiting          = "waiting"
 	CodeNotLeader        = "not-leader"
 	CodeRevoked          = "revoked"

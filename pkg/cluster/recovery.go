@@ -44,7 +44,7 @@ func (c Container) Recovering() bool { return c.Task.Open && c.Task.Lost.Node !=
 
 // BeginRecovery gives c to a node that makes it with the import t. That is a new beginning, and no edge of its states.
 func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
-	if t.Lost = (LostHome{Node: c.Node, State: c.State}); c.SwapInDoubt() || c.SwapAbandoned() {
+	if t.Lost = (LostHome{Node: c.Node, State: c.State}); c.TaskInDoubt() || c.SwapAbandoned() {
 		c.Displaced = new(c.Task)
 	}
 	c.OpenTask(t, now)

@@ -190,12 +190,16 @@ func (c *Container) receive(v Volume) {
 	c.SpecGen++
 }
 
-// SwapInDoubt tells whether the container's last task, a [TaskRestoreSnapshot], was cancelled while its node was offline. That node may have
-// replaced the files all the same, so the masters open the task again when it returns.
-func (c Container) SwapInDoubt() bool {
+// TaskInDoubt tells whether the container's last task has ended without a verdict: it was cancelled while its node was offline, or the node
+// lacked the disk that tells. It may have done its work all the same, so the masters open it again.
+func (c Container) TaskInDoubt() bool {
 	t := c.Task
-	return t.Kind == TaskRestoreSnapshot && !t.Open && t.Diagnostic.Code == CodeNodeOffline && t.Diagnostic.Object == NodeRef(c.Node) && c.State != ContainerDestroying
+	offline := t.Kind == TaskRestoreSnapshot && t.Diagnostic.Code == CodeNodeOffline && t.Diagnostic.Object == NodeRef(c.Node)
+	return !t.Open && (offline || t.Diagnostic.Code == CodeTaskInDoubt) && c.State != ContainerDestroying
 }
+
+// SwapInDoubt is [Container.TaskInDoubt] of a [TaskRestoreSnapshot].
+func (c Container) SwapInDoubt() bool { return c.Task.Kind == TaskRestoreSnapshot && c.TaskInDoubt() }
 
 // SwapAbandoned tells whether a failover has ended [Container.SwapInDoubt], and the new owner has not reported its copy yet. On shared storage
 // that puts the former files back first, so no other task may take this one's place.

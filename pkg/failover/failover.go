@@ -57,7 +57,7 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	}
 	if c.Task.Open {
 		c.CloseTask(cluster.TaskResult{Error: "its node " + from + " died"}, now)
-	} else if c.SwapInDoubt() {
+	} else if c.TaskInDoubt() {
 		c.Task.Diagnostic = cluster.Diagnose(cluster.CodeTakenOver, cluster.ContainerRef(c.CTID))
 	}
 	c.RevertAttachments()

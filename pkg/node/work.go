@@ -196,7 +196,7 @@ func (a *Agent) reconcile() {
 		} else if owned && !w.destroy {
 			if w.c.Task.Open {
 				a.startTask(w.c)
-			} else if w.c.Task.ID != 0 && !w.c.SwapInDoubt() { // the former root may be only in that task's files
+			} else if w.c.Task.ID != 0 && !w.c.TaskInDoubt() { // the former root or the memory may be only in that task's files
 				a.startPrune(w.c)
 			}
 		}

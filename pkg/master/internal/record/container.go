@@ -68,7 +68,7 @@ func Unlocked(tx *store.Tx, c cluster.Container) error {
 }
 
 func unlocked(migrations Getter[cluster.Migration], c cluster.Container, n cluster.Node) error {
-	if c.Task.Open || c.SwapInDoubt() && n.State.Reporting() { // that is about to be opened again
+	if c.Task.Open || c.TaskInDoubt() && n.State.Reporting() && !c.Missing { // that is about to be opened again
 		return diag.Mark(cluster.CodeLocked, cluster.ContainerRef(c.CTID),
 			rpcerr.RefuseForNow("container %s: its %s is under way; wait for its end ('job show %s' says what it does), or abort it with 'cancel %s'",
 				Label(c), c.Task.Title(), c.TaskJob(), c.CTID))

@@ -79,7 +79,10 @@ func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
 	return fmt.Errorf("%w: %v", errSwapPending, err)
 }
 
-var errSwapPending = errors.New("its files could not be replaced; the node's agent finishes that when it is restarted")
+var (
+	errSwapPending = errors.New("its files are not replaced yet; the node's agent tries again, at the latest when it is restarted")
+	errNoRoots     = errors.New("the disk with its root is missing; mount it")
+)
 
 // linkMemory verifies a snapshot's memory archive, and gives it the second name under which the next start consumes it.
 func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) error {

@@ -2,6 +2,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,26 +81,37 @@ func (r *Runner) RunTask(ctx context.Context, c cluster.Container, env node.Task
 	if c.Task.Kind == cluster.TaskImport { // it needs no journal: the container is either complete or absent
 		return t.outcome(ctx, t.importArchive(ctx))
 	}
+	if j, ok := t.journal(); ok { // it counts also while the roots' disk is not there
+		return t.afterRestart(ctx, j)
+	}
 	if _, err := r.copies.HeldFor(c); err != nil {
 		return t.outcome(ctx, err)
-	}
-	var j taskJournal
-	if sys.ReadJSON(r.journalPath(c.CTID), &j) == nil && j.ID == c.Task.ID {
-		return t.afterRestart(j)
 	}
 	// Without these two entries, as on a full disk, a restarted agent runs the task again, which is safe.
 	_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID})
 	err := t.run(ctx)
+	if errors.Is(err, errSwapPending) {
+		return t.inDoubt(err)
+	}
 	result := t.outcome(ctx, err)
 	if kind := c.Task.Kind; err == nil && (kind == cluster.TaskSnapshot || c.Task.Stops()) {
 		done := c
 		done.CloseTask(result, c.Task.Began)
 		_ = r.copies.NoteSnapshots(done) // it is noted again when the masters list it
 	}
-	if !errors.Is(err, errSwapPending) {
-		_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
-	}
+	_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
 	return result
+}
+
+// journal returns what was noted of this task, if it has begun.
+func (t *taskRun) journal() (j taskJournal, ok bool) {
+	err := sys.ReadJSON(t.journalPath(t.c.CTID), &j)
+	return j, err == nil && j.ID == t.c.Task.ID
+}
+
+// inDoubt is the result of a task that may yet succeed. The masters keep what it has made, and ask again.
+func (t *taskRun) inDoubt(err error) cluster.TaskResult {
+	return cluster.TaskResult{Error: err.Error(), Diagnostic: cluster.Diagnose(cluster.CodeTaskInDoubt, cluster.ContainerRef(t.c.CTID))}
 }
 
 func (t *taskRun) run(ctx context.Context) error {
@@ -161,13 +173,23 @@ func (t *taskRun) outcome(ctx context.Context, err error) cluster.TaskResult {
 	return cluster.TaskResult{Error: err.Error(), Diagnostic: diag.Of(err), Pause: t.result.Pause}
 }
 
-// afterRestart returns the outcome of a task that a former agent has begun. [Runner.Recover] has finished or undone it.
-func (t *taskRun) afterRestart(j taskJournal) cluster.TaskResult {
+// afterRestart returns the outcome of a task that has begun before. [Runner.Recover] has finished or undone it, unless a disk was missing.
+func (t *taskRun) afterRestart(ctx context.Context, j taskJournal) cluster.TaskResult {
+	if j.Swap != nil {
+		err := t.finishSwap(context.WithoutCancel(ctx), j)
+		if j, _ = t.journal(); j.Swap != nil {
+			return t.inDoubt(fmt.Errorf("%w: %v", errSwapPending, cmp.Or(err, errNoRoots)))
+		}
+	}
 	if j.Done || t.c.Task.Kind == cluster.TaskSuspend && t.hasSnapshotFile(t.c, cluster.MemoryFile(j.ID)) {
 		return j.Result
 	}
-	if j.Swap != nil {
-		return cluster.TaskResult{Error: errSwapPending.Error()}
+	if t.c.Task.Kind == cluster.TaskSuspend && j.Result.Bytes > 0 { // the archive was complete
+		if dir, err := t.snapshotDir(t.c); err != nil {
+			return t.inDoubt(fmt.Errorf("it is not known whether its memory was saved: %w", err))
+		} else if !sys.Exists(dir) {
+			return t.inDoubt(fmt.Errorf("it is not known whether its memory was saved, since %s is missing; mount its disk, or make that directory to do without", dir))
+		}
 	}
 	_, st, _, err := t.boxes.Running(t.c.CTID)
 	if t.c.Task.Kind != cluster.TaskSuspend || err != nil {
@@ -212,14 +234,18 @@ func (r *Runner) FinishSwaps(ctx context.Context) error {
 		if sys.ReadJSON(file, &j) != nil || j.Swap == nil {
 			continue
 		}
-		if !sys.Exists(r.copies.RootDir(j.Swap.CTID)) && !sys.Exists(r.scratchDir(j.Swap.CTID, j.ID)) {
-			continue
-		}
-		if err := r.swapVolumes(ctx, *j.Swap, j.Result); err != nil {
+		if err := r.finishSwap(ctx, j); err != nil {
 			return fmt.Errorf("finish restoring a snapshot of %s: %w", j.Swap.CTID, err) // its only files may be in the scratch space
 		}
 	}
 	return os.MkdirAll(r.scratchBase(), 0o700)
+}
+
+func (r *Runner) finishSwap(ctx context.Context, j taskJournal) error {
+	if !sys.Exists(r.copies.RootDir(j.Swap.CTID)) && !sys.Exists(r.scratchDir(j.Swap.CTID, j.ID)) {
+		return nil
+	}
+	return r.swapVolumes(ctx, *j.Swap, j.Result)
 }
 
 // Forget removes what a container that has left this host had of tasks.

@@ -121,7 +121,7 @@ func followPolicy(c *cluster.Container, owner cluster.Node, r *session.Report, n
 		record.Explain(c, cluster.CodeExited, "it ended by itself, and its restart policy was changed before the restart")
 	case !cluster.Come(c.Restarts.Next, now, pauseAfter(c.Restarts.Count)):
 		return c.Restarts.Next
-	case cp.State == cluster.CopyStopped && owner.State.Reporting() && r.BootID == owner.BootID && !c.Task.Open:
+	case cp.State == cluster.CopyStopped && owner.State.Reporting() && r.BootID == owner.BootID && !c.Task.Open && !c.TaskInDoubt():
 		count := c.Restarts.Count
 		record.OrderStart(c, owner)
 		c.Restarts.Count, c.Restarts.Last, c.Restarts.Order, c.Restarts.Next = count+1, now.UTC(), c.RunGen, time.Time{}

@@ -34,7 +34,8 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	if m != nil && !m.Phase.Decided() {
 		return out // the verdict comes first: until then nobody may give the container another epoch or order
 	}
-	if m == nil && resumeSwap(&out.c, owner) {
+	if m == nil && c.TaskInDoubt() {
+		out.wake = reopenTask(&out.c, owner, r, now)
 		return out
 	}
 	if r != nil && r.BootID == owner.BootID && !c.Task.Open && !rebooted(c, owner) && observeMissing(&out.c, r) {

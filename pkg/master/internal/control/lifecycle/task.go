@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -20,7 +21,8 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 	switch reported := r.TaskOf(*c); {
 	case reported.Result != nil && r.BootID == owner.BootID:
 		closeTask(c, owner, *reported.Result, now)
-		if cp, _ := r.Find(c.CTID); c.ReplacesOnlyRoot() && c.Task.Error != "" && c.Want == cluster.WantRunning && cp.State == cluster.CopyStopped && !rebooted(*c, owner) {
+		if cp, _ := r.Find(c.CTID); c.ReplacesOnlyRoot() && c.Task.Error != "" && !c.TaskInDoubt() &&
+			c.Want == cluster.WantRunning && cp.State == cluster.CopyStopped && !rebooted(*c, owner) {
 			_ = c.Move(cluster.ContainerStopped, "") // the task has shut it down before it failed
 			record.OrderStart(c, owner)
 		}
@@ -32,15 +34,28 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 	return true
 }
 
-// resumeSwap opens a task again that is in doubt, so that the node tells what became of it. Until then nothing else is concluded of c.
-func resumeSwap(c *cluster.Container, owner cluster.Node) bool {
-	if !c.SwapInDoubt() {
-		return false
+// askAgain is the least time until a node that could not tell how a task has ended is asked again.
+const askAgain = 10 * time.Second
+
+// reopenTask opens a task that is in doubt when its node can tell what became of it. Until then nothing is concluded of c but that its files are missing.
+func reopenTask(c *cluster.Container, owner cluster.Node, r *session.Report, now time.Time) (wake time.Time) {
+	t := &c.Task
+	if !owner.State.Reporting() {
+		return wake
 	}
-	if t := &c.Task; owner.State.Reporting() {
-		t.Open, t.Cancel, t.TaskResult, t.Ended = true, true, cluster.TaskResult{}, time.Time{}
+	if t.Diagnostic.Code == cluster.CodeTaskInDoubt {
+		switch cp, there := r.Find(c.CTID); {
+		case r == nil || r.BootID != owner.BootID:
+			return wake
+		case !there || !takeover.Whole(cp.CopyInfo):
+			observeMissing(c, r)
+			return wake
+		case !cluster.Come(t.Ended.Add(askAgain), now, askAgain):
+			return t.Ended.Add(askAgain)
+		}
 	}
-	return true
+	t.Open, t.Cancel, t.TaskResult, t.Ended = true, true, cluster.TaskResult{}, time.Time{}
+	return wake
 }
 
 func closeTask(c *cluster.Container, owner cluster.Node, result cluster.TaskResult, now time.Time) {

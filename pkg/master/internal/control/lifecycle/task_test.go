@@ -120,3 +120,32 @@ func TestCancelledRebuildOutlastsOtherTasks(t *testing.T) {
 		t.Errorf("a snapshot after it: %v", snapshot())
 	}
 }
+
+func TestTaskWaitsForALateDisk(t *testing.T) {
+	now, n := time.Unix(1e9, 0), cluster.Node{Name: "n1", State: cluster.NodeOnline, BootID: "b"}
+	c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, RunGen: 1, State: cluster.ContainerRunning, Want: cluster.WantRunning, BootID: "a", Spec: cluster.Spec{OnBoot: true}}
+	c.OpenTask(cluster.Task{Kind: cluster.TaskRestoreSnapshot, Rebuild: &cluster.Rebuild{Template: "new"}}, now)
+	result := &cluster.TaskResult{Error: "no disk", Diagnostic: cluster.Diagnostic{Code: "task-in-doubt"}}
+	r := &session.Report{BootID: n.BootID, Tasks: map[string]session.TaskReport{"101": {ID: c.Task.ID, Result: result}}}
+	r.Inventory.Lacks = map[string]cluster.Epoch{"101": 1}
+	passes := func() {
+		for range 3 {
+			now = now.Add(time.Minute)
+			c = observe(c, n, nil, r.Index(), now).c
+		}
+	}
+	if passes(); !c.SwapInDoubt() || !c.Missing || c.RunGen != 1 {
+		t.Fatalf("the former root may be pruned, or it is started: %+v", c)
+	}
+	recordtest.State(t, func(tx *store.Tx) {
+		tx.Nodes().Put(n)
+		if err := record.Unlocked(tx, c); err != nil {
+			t.Errorf("there is no way out if the disk is lost: %v", err)
+		}
+	})
+	*result, r.Inventory.Lacks = cluster.TaskResult{}, nil
+	r.Copies = []session.CopyReport{{CTID: "101", Epoch: 1, State: cluster.CopyStopped, RunGen: 1}}
+	if passes(); len(c.Snapshots) != 1 || c.Spec.Template != "new" || c.Missing || c.StartFailed() || c.Want != cluster.WantRunning {
+		t.Errorf("with its disk: %+v", c)
+	}
+}

@@ -1,0 +1,56 @@
+package container
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+func (h *host) runTask(ctx context.Context, c cluster.Container) cluster.TaskResult {
+	return h.r.RunTask(ctx, c, node.TaskEnv{Progress: func(string, uint64, uint64) {}, Unlock: func() {}})
+}
+
+// diedIn gives c a task that a former agent has begun, and of which it has noted entry.
+func (h *host) diedIn(c *cluster.Container, t cluster.Task, entry map[string]any) {
+	h.must(h.r.Sweep(h.t.Context(), nil))
+	c.Task, c.Task.ID, c.Task.Open = t, c.Task.ID+1, true
+	entry["id"] = c.Task.ID
+	h.must(sys.WriteJSON(filepath.Join(h.cfg.DataDir, "lib", "tasks", c.CTID+".json"), entry))
+}
+
+func TestLateDiskDoesNotFailATask(t *testing.T) {
+	h := newHost(t)
+	c, restore := h.container("101"), cluster.Task{Kind: cluster.TaskRestoreSnapshot}
+	h.marked(c, "old")
+	expect := func(when string, doubt bool) {
+		t.Helper()
+		if got := h.runTask(t.Context(), c); (got.Error != "") != doubt || (got.Diagnostic.Code == "task-in-doubt") != doubt {
+			t.Errorf("%s: %+v", when, got)
+		}
+	}
+	h.diedIn(&c, restore, map[string]any{"swap": &c})
+	staged := copies.StageRoot(filepath.Join(h.r.copies.PrivateDir(), ".tasks", fmt.Sprint("101.", c.Task.ID)))
+	h.must(os.MkdirAll(staged, 0o700))
+	h.must(os.WriteFile(staged+"/new", nil, 0o600))
+	back := h.withoutDisk()
+	expect("a swap without its disk", true)
+	back()
+	if expect("with it", false); !sys.Exists(h.r.copies.RootDir("101") + "/new") {
+		t.Error("it has its old root")
+	}
+	h.must(os.RemoveAll(h.r.copies.PrivateDir() + ".hidden"))
+	back = h.withoutDisk()
+	expect("a finished swap without its disk", false)
+	back()
+
+	h.diedIn(&c, cluster.Task{Kind: cluster.TaskSuspend}, map[string]any{"result": cluster.TaskResult{Bytes: 1}})
+	h.must(os.RemoveAll(h.r.tasks.LocalSnapshots("101")))
+	expect("a suspension without the snapshots' disk", true)
+}
