@@ -119,6 +119,9 @@ func (t Task) Stops() bool {
 	return t.Kind == TaskSuspend || t.Kind == TaskRestoreSnapshot || t.Kind == TaskImport
 }
 
+// TakesVolume reports whether the task takes a volume from its container, which must not start meanwhile.
+func (t Task) TakesVolume() bool { return t.Kind == TaskDeleteVolume || t.To != "" }
+
 // OpenTask makes t the container's task. IDs follow the clock, so that none repeats after the cluster's records were restored.
 func (c *Container) OpenTask(t Task, now time.Time) {
 	t.ID, t.Open, t.Began = max(c.Task.ID+1, uint64(max(now.UnixMilli(), 0))), true, now

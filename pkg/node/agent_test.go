@@ -503,3 +503,30 @@ func TestCorruptJournalStopsTheAgent(t *testing.T) {
 		t.Errorf("it called %v", calls)
 	}
 }
+
+// Earlier masters order such a start after the host's boot.
+func TestGiverOfAVolumeIsNotStarted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		dir := t.TempDir()
+		l := newLeader(w, "m1:7700")
+		w.serve("n9:7710", func(s *grpc.Server) { vzpb.RegisterNodeServer(s, &peer{content: "abc"}) })
+		w.agent("n1", dir, nodetest.New("n1", filepath.Join(dir, "host")), "m1:7700")
+		c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, SpecGen: 1, State: cluster.ContainerCreating, Want: cluster.WantStopped, Digest: digest}
+		expect := func(state string) {
+			t.Helper()
+			l.set(func(d *vzpb.Directive) {
+				d.Containers = []*vzpb.Assignment{assignment(c, false)}
+				d.Templates = []*vzpb.TemplateWant{{Name: "t", Digest: digest, Size: 3, Peers: []string{"n9:7710"}}}
+			})
+			if settle(); copyOf(l.last(), "101").State != state {
+				t.Errorf("%v, want %s", copyOf(l.last(), "101"), state)
+			}
+		}
+		expect("stopped")
+		c.State, c.Want, c.RunGen = cluster.ContainerStopped, cluster.WantRunning, 1
+		c.Task = cluster.Task{ID: 1, Kind: cluster.TaskMoveVolume, Open: true, To: "102"}
+		expect("stopped")
+		c.Task.Open = false
+		expect("running")
+	})
+}

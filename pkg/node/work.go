@@ -78,6 +78,8 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		return nil // an order is tried once
 	case c.AttachmentsBefore != nil && live.SpecGen < c.SpecGen:
 		return nil // the masters take the failed change back first; another order's error would hide its own
+	case c.Task.Open && c.Task.TakesVolume() && c.Want == cluster.WantRunning:
+		return nil // it would write to a volume that is about to be deleted
 	case live.RunGen < c.RunGen && c.Want == cluster.WantRunning:
 		return &action{"start", orderRun, c.RunGen, bind(rt.Start, c)}
 	case live.RunGen < c.RunGen:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -53,4 +54,27 @@ func TestLateDiskDoesNotFailATask(t *testing.T) {
 	h.diedIn(&c, cluster.Task{Kind: cluster.TaskSuspend}, map[string]any{"result": cluster.TaskResult{Bytes: 1}})
 	h.must(os.RemoveAll(h.r.tasks.LocalSnapshots("101")))
 	expect("a suspension without the snapshots' disk", true)
+}
+
+// withVolume is a container that has the volume data.
+func (h *host) withVolume(ctid string) (cluster.Container, *cluster.Volume) {
+	c := h.container(ctid)
+	c.Spec.Volumes = []cluster.Volume{{Name: "data", MountPoint: "/data", Bytes: 64 << 20, Layout: cluster.LayoutDir}}
+	return c, &c.Spec.Volumes[0]
+}
+
+func TestVolumeOfARunningContainerStays(t *testing.T) {
+	h := newHost(t)
+	h.must(h.r.Sweep(t.Context(), nil))
+	giver, v := h.withVolume("101")
+	receiver := h.container("102")
+	h.started(giver)
+	h.must(h.r.Create(t.Context(), receiver, h.tar))
+	receiver.Task = cluster.Task{ID: 1, Open: true, Kind: cluster.TaskMoveVolume, Volume: v, From: "101", FromName: v.Name}
+	giver.Task = cluster.Task{ID: 1, Open: true, Kind: cluster.TaskDeleteVolume, Volume: v}
+	for _, c := range []cluster.Container{receiver, giver} {
+		if got := h.runTask(t.Context(), c); !strings.Contains(got.Error, "stop it first") {
+			t.Errorf("%s: %+v", c.Task.Kind, got)
+		}
+	}
 }

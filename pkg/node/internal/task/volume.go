@@ -3,6 +3,9 @@ package task
 import (
 	"context"
 	"errors"
+	"fmt"
+
+	"github.com/opencontainers/runc/libcontainer"
 )
 
 var errNoVolume = errors.New("the task names no volume beside the root")
@@ -11,6 +14,9 @@ func (t *taskRun) deleteVolume(ctx context.Context) error {
 	v := t.c.Task.Volume
 	if v == nil || v.IsRoot() {
 		return errNoVolume
+	}
+	if err := t.refuseRunning(t.c.CTID); err != nil {
+		return err
 	}
 	t.Progress("deleting the volume "+v.Name, 0, 0)
 	return t.copies.DeleteVolume(ctx, t.c, *v)
@@ -22,6 +28,18 @@ func (t *taskRun) takeVolume(ctx context.Context) error {
 	if task.Volume == nil || task.Volume.IsRoot() {
 		return errNoVolume
 	}
+	if err := t.refuseRunning(task.From); err != nil {
+		return err
+	}
 	t.Progress("copying the volume "+task.FromName+" of container "+task.From, 0, 0)
 	return t.copies.TakeVolume(ctx, t.c, *task.Volume, task.From, task.FromName)
+}
+
+// refuseRunning guards a volume that is in use. The agent starts no container while a task takes its volume.
+func (r *Runner) refuseRunning(ctid string) error {
+	_, st, _, err := r.boxes.Running(ctid)
+	if err == nil && st != libcontainer.Stopped {
+		return fmt.Errorf("container %s runs and may write to the volume; stop it first", ctid)
+	}
+	return err
 }

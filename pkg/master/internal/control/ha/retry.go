@@ -36,10 +36,10 @@ func (ctl *Controller) Retries(st *store.State, seen session.Snapshot, now time.
 	return steps, wake
 }
 
-// hasLetGo tells whether c's node has reported that it knows of the order to hold it stopped, and does.
+// hasLetGo tells whether c's node has reported that it knows of the order to hold it stopped, and does, and no task needs it stopped.
 func hasLetGo(c cluster.Container, r *session.Report) bool {
 	cp, ok := r.Find(c.CTID)
-	return ok && cp.Epoch == c.Epoch && (cp.State == cluster.CopyFailed || cp.State == cluster.CopyStopped && cp.RunGen == c.RunGen)
+	return ok && !c.Task.Open && !c.TaskInDoubt() && cp.Epoch == c.Epoch && (cp.State == cluster.CopyFailed || cp.State == cluster.CopyStopped && cp.RunGen == c.RunGen)
 }
 
 func (ctl *Controller) retryTx(tx *placement.Txn, ctid string, seen session.Snapshot, now time.Time) (func(), error) {

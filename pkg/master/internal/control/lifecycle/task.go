@@ -14,7 +14,7 @@ import (
 func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, now time.Time) bool {
 	t := c.Task
 	if t.To != "" {
-		return false // it ends with its receiver's task: see endMove
+		return true // it ends with its receiver's task: see endMove
 	}
 	// Whether a silent node has ended the container's processes, or has made or deleted a volume, only the node can tell, so these wait for it.
 	waits := (t.Kind == cluster.TaskSuspend || t.Kind == cluster.TaskRestoreSnapshot || t.Volume != nil) && !t.Cancel
@@ -29,7 +29,7 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 	case owner.State == cluster.NodeOffline && !waits:
 		closeTask(c, owner, cluster.TaskResult{Error: "its node " + c.Node + " went offline", Diagnostic: cluster.Diagnose(cluster.CodeNodeOffline, cluster.NodeRef(c.Node))}, now)
 	default:
-		return t.Stops()
+		return t.Stops() || t.TakesVolume()
 	}
 	return true
 }

@@ -149,3 +149,15 @@ func TestTaskWaitsForALateDisk(t *testing.T) {
 		t.Errorf("with its disk: %+v", c)
 	}
 }
+
+func TestNoStartWhileAVolumeLeaves(t *testing.T) {
+	now, n := time.Unix(1e9, 0), cluster.Node{Name: "n1", State: cluster.NodeOnline, BootID: "b"}
+	for _, task := range []cluster.Task{{Kind: cluster.TaskMoveVolume, To: "102"}, {Kind: cluster.TaskDeleteVolume}} {
+		c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, RunGen: 1, Failed: 1, State: cluster.ContainerStopped, Want: cluster.WantRunning, BootID: "a", Spec: cluster.Spec{OnBoot: true}}
+		task.Volume = &cluster.Volume{Name: "data"}
+		c.OpenTask(task, now)
+		if c = observe(c, n, nil, nil, now).c; c.RunGen != 1 {
+			t.Errorf("the host's boot starts it during a %s", task.Kind)
+		}
+	}
+}

@@ -106,7 +106,7 @@ func (r *run) start(s *cluster.PlannedStart) {
 		failStart(s, noStartOn(n))
 	case s.State == cluster.JobRunning && (c.Failed == c.RunGen || c.Want == cluster.WantStopped):
 		failStart(s, diag.Read(cmp.Or(c.Reason, "it has stopped again"), c.Diagnostic, cluster.CodeFailed))
-	case s.State == cluster.JobQueued && c.Migration == "" && !c.Adopt && !r.job.Paused && r.spend():
+	case s.State == cluster.JobQueued && c.Migration == "" && !c.Task.Open && !c.TaskInDoubt() && !c.Adopt && !r.job.Paused && r.spend():
 		c, _ = r.tx.Containers().Get(s.CTID)
 		record.OrderStart(&c, n)
 		c.Changed, s.State = r.now, cluster.JobRunning
