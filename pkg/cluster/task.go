@@ -122,6 +122,16 @@ func (t Task) Stops() bool {
 // TakesVolume reports whether the task takes a volume from its container, which must not start meanwhile.
 func (t Task) TakesVolume() bool { return t.Kind == TaskDeleteVolume || t.To != "" }
 
+// AwaitsNode reports whether only its node can tell what the task has done to the container's processes or volumes.
+func (t Task) AwaitsNode() bool {
+	return t.Kind == TaskSuspend || t.Kind == TaskRestoreSnapshot || t.Volume != nil
+}
+
+// Reopen asks the node for the result of a task that is in doubt. What has not begun there is cancelled.
+func (t *Task) Reopen() {
+	t.Open, t.Cancel, t.TaskResult, t.Ended = true, true, TaskResult{}, time.Time{}
+}
+
 // OpenTask makes t the container's task. IDs follow the clock, so that none repeats after the cluster's records were restored.
 func (c *Container) OpenTask(t Task, now time.Time) {
 	t.ID, t.Open, t.Began = max(c.Task.ID+1, uint64(max(now.UnixMilli(), 0))), true, now
@@ -197,7 +207,7 @@ func (c *Container) receive(v Volume) {
 // lacked the disk that tells. It may have done its work all the same, so the masters open it again.
 func (c Container) TaskInDoubt() bool {
 	t := c.Task
-	offline := t.Kind == TaskRestoreSnapshot && t.Diagnostic.Code == CodeNodeOffline && t.Diagnostic.Object == NodeRef(c.Node)
+	offline := t.AwaitsNode() && t.Diagnostic.Code == CodeNodeOffline && t.Diagnostic.Object == NodeRef(c.Node)
 	return !t.Open && (offline || t.Diagnostic.Code == CodeTaskInDoubt) && c.State != ContainerDestroying
 }
 

@@ -212,3 +212,40 @@ func TestProtect(t *testing.T) {
 		w.succeeds(admin.DestroyContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: "db"}))
 	})
 }
+
+// The node has finished each task before it hears of the cancellation.
+func TestTaskThatWasCancelledTooLate(t *testing.T) {
+	withVolumes(t, func(w *world, admin, _ vzpb.ClusterClient) {
+		cancelTooLate := func(finished string) {
+			w.stop("n1")
+			w.settle(time.Minute)
+			w.succeeds(admin.CancelTask(w.ctx, &vzpb.TaskRequest{OpKey: w.opKey(), Name: "db"}))
+			if w.settle(5 * time.Second); w.named("db").Task.Open {
+				w.t.Fatal("it is still locked")
+			}
+			w.start(w.agents["n1"])
+			w.settle(5 * time.Second)
+			w.finishTaskOf(finished, "")
+		}
+		w.running(admin, "web", "n1")
+		w.succeeds(admin.SuspendContainer(w.ctx, &vzpb.TaskRequest{OpKey: w.opKey(), Name: "db"}))
+		n1 := w.agents["n1"]
+		ctid := w.named("db").CTID
+		n1.do(func() {
+			n1.copies[slices.IndexFunc(n1.copies, func(cp *vzpb.CopyReport) bool { return cp.Ctid == ctid })].State = string(cluster.CopyStopped)
+		})
+		if cancelTooLate("db"); !w.named("db").IsSuspended() {
+			w.t.Errorf("its memory is forgotten: %+v", w.named("db").Task)
+		}
+		w.succeeds(admin.StartContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: "db"}))
+		w.settle(2 * time.Second)
+		w.stopDB(admin)
+		w.succeeds(admin.MoveVolume(w.ctx, &vzpb.MoveVolumeRequest{OpKey: w.opKey(), Name: "db", Volume: "data", To: "web"}))
+		if cancelTooLate("web"); len(w.named("web").Spec.Volumes) != 1 || w.named("db").Task.Kind != cluster.TaskDeleteVolume {
+			w.t.Fatalf("the copy is forgotten: %+v", w.named("db").Task)
+		}
+		if cancelTooLate("db"); len(w.named("db").Spec.Volumes) != 0 {
+			w.t.Errorf("it lists a deleted volume: %+v", w.named("db").Task)
+		}
+	})
+}

@@ -43,6 +43,9 @@ func directive(st *store.State, node string, seen Snapshot, encoded encodings) (
 		if failover.Leaving(c) {
 			c.Want = cluster.WantStopped
 		}
+		if c.TaskInDoubt() && c.Task.Diagnostic.Code == cluster.CodeNodeOffline { // ahead of the record: earlier agents prune after any task that has ended
+			c.Task.Reopen()
+		}
 		if c.Task.PruneLater {
 			c.Task.Keep = cluster.Retention{}
 		}

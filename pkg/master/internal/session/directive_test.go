@@ -1,6 +1,8 @@
 package session
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -59,5 +61,15 @@ func TestDiscardsAreSafe(t *testing.T) {
 	})
 	if sent == 0 {
 		t.Fatal("nothing was ever discarded: the test tests nothing")
+	}
+}
+
+// An earlier agent would delete the archive of a task that has ended, before the masters have opened that again.
+func TestReturningNodeFindsItsTaskOpen(t *testing.T) {
+	c := cluster.Container{CTID: "101", Node: "n1", Task: cluster.Task{ID: 1, Kind: cluster.TaskSuspend}}
+	c.CloseTask(cluster.TaskResult{Error: "offline", Diagnostic: cluster.Diagnose(cluster.CodeNodeOffline, cluster.NodeRef("n1"))}, c.Created)
+	d, err := directive(recordtest.State(t, func(tx *store.Tx) { tx.Containers().Put(c) }), "n1", Snapshot{}, encodings{})
+	if err := errors.Join(err, json.Unmarshal(d.Containers[0].Json, &c)); err != nil || !c.Task.Open || !c.Task.Cancel {
+		t.Errorf("%+v, %v", c.Task, err)
 	}
 }

@@ -16,8 +16,6 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 	if t.To != "" {
 		return true // it ends with its receiver's task: see endMove
 	}
-	// Whether a silent node has ended the container's processes, or has made or deleted a volume, only the node can tell, so these wait for it.
-	waits := (t.Kind == cluster.TaskSuspend || t.Kind == cluster.TaskRestoreSnapshot || t.Volume != nil) && !t.Cancel
 	switch reported := r.TaskOf(*c); {
 	case reported.Result != nil && r.BootID == owner.BootID:
 		closeTask(c, owner, *reported.Result, now)
@@ -26,7 +24,7 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 			_ = c.Move(cluster.ContainerStopped, "") // the task has shut it down before it failed
 			record.OrderStart(c, owner)
 		}
-	case owner.State == cluster.NodeOffline && !waits:
+	case owner.State == cluster.NodeOffline && (!t.AwaitsNode() || t.Cancel):
 		closeTask(c, owner, cluster.TaskResult{Error: "its node " + c.Node + " went offline", Diagnostic: cluster.Diagnose(cluster.CodeNodeOffline, cluster.NodeRef(c.Node))}, now)
 	default:
 		return t.Stops() || t.TakesVolume()
@@ -54,7 +52,7 @@ func reopenTask(c *cluster.Container, owner cluster.Node, r *session.Report, now
 			return t.Ended.Add(askAgain)
 		}
 	}
-	t.Open, t.Cancel, t.TaskResult, t.Ended = true, true, cluster.TaskResult{}, time.Time{}
+	t.Reopen()
 	return wake
 }
 

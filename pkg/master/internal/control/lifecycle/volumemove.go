@@ -24,7 +24,11 @@ func endMove(tx *store.Tx, receiver cluster.Container, now time.Time) {
 	if !moving(giver, receiver) {
 		return
 	}
-	if giver.CloseTask(cluster.TaskResult{Error: receiver.Task.Error}, now.UTC()); receiver.Task.Error == "" {
+	result := cluster.TaskResult{Error: receiver.Task.Error}
+	if receiver.TaskInDoubt() { // both are opened again
+		result.Diagnostic = receiver.Task.Diagnostic
+	}
+	if giver.CloseTask(result, now.UTC()); receiver.Task.Error == "" {
 		giver.OpenTask(cluster.Task{Kind: cluster.TaskDeleteVolume, Volume: giver.Task.Volume}, now.UTC())
 		noteGiven(tx, &giver, receiver, now.UTC())
 	}
