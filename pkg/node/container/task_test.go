@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -77,4 +78,28 @@ func TestVolumeOfARunningContainerStays(t *testing.T) {
 			t.Errorf("%s: %+v", c.Task.Kind, got)
 		}
 	}
+}
+
+func TestVolumeIsWholeOrGone(t *testing.T) {
+	h := newHost(t)
+	c, v := h.withVolume("101")
+	h.must(h.r.Create(t.Context(), c, h.tar))
+	dir := filepath.Join(h.r.copies.VolumeDir("101"), v.Name)
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	expect := func(when string, ctx context.Context, gone bool) {
+		t.Helper()
+		h.diedIn(&c, cluster.Task{Kind: cluster.TaskDeleteVolume, Volume: v}, map[string]any{})
+		if got := h.runTask(ctx, c); (got.Error == "") != gone || sys.Exists(dir) == gone {
+			t.Errorf("%s: %+v", when, got)
+		}
+	}
+	expect("cancelled in time", cancelled, false)
+	h.must(os.WriteFile(dir+"/stuck", nil, 0o600)) // the removal ends here, as by a crash
+	h.must(exec.Command("chattr", "+i", dir+"/stuck").Run())
+	t.Cleanup(func() {
+		_ = exec.Command("find", h.cfg.DataDir, "-name", "stuck", "-exec", "chattr", "-i", "{}", "+").Run()
+	})
+	expect("cut short", t.Context(), true)
+	expect("cancelled too late", cancelled, true)
 }

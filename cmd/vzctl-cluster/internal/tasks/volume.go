@@ -131,7 +131,7 @@ func finishMove(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.C
 		return d, err
 	}
 	if _, kept := giver.Spec.Volume(d.Task.FromName); kept {
-		return d, cli.Errorf(cli.Conflict, "container %s still has the original (%s); use 'volume delete'", cli.Title(&giver.Container), giver.Task.Error)
+		return d, cli.Errorf(cli.Conflict, "container %s still lists the original (%s); use 'volume delete'", cli.Title(&giver.Container), giver.Task.Error)
 	}
 	if giver.Spec.Replica != "" && d.Spec.Replica == "" {
 		a.Warn("container %s has no replica, so the volume no longer has one", cli.Title(&d.Container))

@@ -2,6 +2,7 @@ package copies
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,6 +22,8 @@ const (
 	moveAttempt = "move"
 	// incomingName is a volume's name while it is copied. No operator can give it.
 	incomingName = ".incoming"
+	// outgoingName is its name on shared storage while it is deleted.
+	outgoingName = ".outgoing"
 )
 
 // liveVolume describes a volume in its place in the live copy of c, whether or not c's spec has it.
@@ -29,7 +32,13 @@ func (s *Store) liveVolume(c cluster.Container, v cluster.Volume) storage.Volume
 	return s.Storage.Volume(c, v, filepath.Join(s.VolumeDir(c.CTID), v.Name), false)
 }
 
-// DeleteVolume deletes a volume of a stopped container with its files. Idempotent.
+// HasVolume tells whether a volume of the live copy of c may still be in its place.
+func (s *Store) HasVolume(c cluster.Container, v cluster.Volume) bool {
+	place, err := s.liveVolume(c, v).Place()
+	return err != nil || sys.Exists(place)
+}
+
+// DeleteVolume deletes a volume of a stopped container with its files. It leaves its place first, so it is whole or gone. Idempotent.
 func (s *Store) DeleteVolume(ctx context.Context, c cluster.Container, v cluster.Volume) error {
 	defer s.Lock(c.CTID)()
 	if err := s.CheckUnmounted(c); err != nil {
@@ -45,13 +54,14 @@ func (s *Store) deleteVolume(ctx context.Context, c cluster.Container, v cluster
 			return err
 		}
 	}
-	if err := s.Storage.Remove(live.Path); err != nil {
+	retired := filepath.Join(s.RetiredBase(), c.CTID+".volume-"+rand.Text())
+	if _, err := os.Lstat(live.Path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := sys.RenameDurably(live.Path, retired); err != nil {
 		return err
 	}
-	if err := durable.SyncDir(s.VolumeDir(c.CTID)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return s.Storage.Remove(retired)
 }
 
 // deleteShared deletes the files of v on shared storage, and with the last volume there the container's directory.
@@ -70,7 +80,14 @@ func (s *Store) deleteShared(ctx context.Context, c cluster.Container, v storage
 	if err != nil {
 		return err
 	}
-	return fstree.RemoveAll(dir)
+	outgoing := filepath.Join(filepath.Dir(dir), outgoingName)
+	if err := fstree.RemoveAll(outgoing); err != nil || !sys.Exists(dir) { // left by a crash
+		return err
+	}
+	if err := sys.RenameDurably(dir, outgoing); err != nil {
+		return err
+	}
+	return fstree.RemoveAll(outgoing)
 }
 
 // TakeVolume gives c the volume v: a copy of the volume name of the stopped container giver, which stays as it is. The copy gets its

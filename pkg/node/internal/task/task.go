@@ -84,11 +84,16 @@ func (r *Runner) RunTask(ctx context.Context, c cluster.Container, env node.Task
 	if j, ok := t.journal(); ok { // it counts also while the roots' disk is not there
 		return t.afterRestart(ctx, j)
 	}
-	if _, err := r.copies.HeldFor(c); err != nil {
+	return t.carryOut(ctx)
+}
+
+func (t *taskRun) carryOut(ctx context.Context) cluster.TaskResult {
+	c := t.c
+	if _, err := t.copies.HeldFor(c); err != nil {
 		return t.outcome(ctx, err)
 	}
 	// Without these two entries, as on a full disk, a restarted agent runs the task again, which is safe.
-	_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID})
+	_ = sys.WriteJSON(t.journalPath(c.CTID), taskJournal{ID: c.Task.ID})
 	err := t.run(ctx)
 	if errors.Is(err, errSwapPending) {
 		return t.inDoubt(err)
@@ -97,9 +102,9 @@ func (r *Runner) RunTask(ctx context.Context, c cluster.Container, env node.Task
 	if kind := c.Task.Kind; err == nil && (kind == cluster.TaskSnapshot || c.Task.Stops()) {
 		done := c
 		done.CloseTask(result, c.Task.Began)
-		_ = r.copies.NoteSnapshots(done) // it is noted again when the masters list it
+		_ = t.copies.NoteSnapshots(done) // it is noted again when the masters list it
 	}
-	_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
+	_ = sys.WriteJSON(t.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
 	return result
 }
 
@@ -183,6 +188,9 @@ func (t *taskRun) afterRestart(ctx context.Context, j taskJournal) cluster.TaskR
 	}
 	if j.Done || t.c.Task.Kind == cluster.TaskSuspend && t.hasSnapshotFile(t.c, cluster.MemoryFile(j.ID)) {
 		return j.Result
+	}
+	if t.c.Task.Kind == cluster.TaskDeleteVolume {
+		return t.resumeDeletion(ctx)
 	}
 	if t.c.Task.Kind == cluster.TaskSuspend && j.Result.Bytes > 0 { // the archive was complete
 		if dir, err := t.snapshotDir(t.c); err != nil {

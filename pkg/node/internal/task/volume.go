@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/opencontainers/runc/libcontainer"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 var errNoVolume = errors.New("the task names no volume beside the root")
@@ -19,7 +21,26 @@ func (t *taskRun) deleteVolume(ctx context.Context) error {
 		return err
 	}
 	t.Progress("deleting the volume "+v.Name, 0, 0)
-	return t.copies.DeleteVolume(ctx, t.c, *v)
+	err := t.copies.DeleteVolume(ctx, t.c, *v)
+	switch {
+	case err == nil || t.copies.HasVolume(t.c, *v):
+		return err
+	case v.Storage != "":
+		return fmt.Errorf("the volume is gone, but not all of its files; delete it again: %w", err)
+	}
+	t.warn("some of the volume's files stay until the agent's next start: " + err.Error())
+	return nil
+}
+
+// resumeDeletion goes on after a restart. A volume that has left its place is past cancelling.
+func (t *taskRun) resumeDeletion(ctx context.Context) cluster.TaskResult {
+	if _, held, _ := t.copies.Held(t.c.CTID); !held {
+		return t.inDoubt(fmt.Errorf("it is not known whether the volume was deleted: %w", errNoRoots))
+	}
+	if v := t.c.Task.Volume; v != nil && !t.copies.HasVolume(t.c, *v) {
+		ctx = context.WithoutCancel(ctx)
+	}
+	return t.carryOut(ctx)
 }
 
 // takeVolume is the receiver's half of a move. The masters order the original's deletion when they have its result.
