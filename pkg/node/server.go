@@ -10,7 +10,9 @@ import (
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 
@@ -201,6 +203,12 @@ func (s *server) Transfer(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vz
 	s.a.mu.Unlock()
 	if !ok {
 		return status.Error(codes.NotFound, fmt.Sprintf("node %s expects no migration %q", s.a.cfg.Name, open.Migration))
+	}
+	c := m.begin.Attempt.Container
+	if p, _ := identity.FromContext(stream.Context()); p.Kind == identity.Node && p.Name == c.Node && !m.target.Phase().Decided() { // Serve answers all others
+		if err := s.a.checkArrived(c); err != nil {
+			return rootcopy.Refuse(stream, err)
+		}
 	}
 	return m.target.Serve(stream, open)
 }

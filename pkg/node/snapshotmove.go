@@ -21,8 +21,8 @@ import (
 
 // sendSnapshots copies a container's snapshots to the target of its migration. They cannot change meanwhile: the migration locks the container.
 func (a *Agent) sendSnapshots(ctx context.Context, c cluster.Container, as migrate.Assignment, sent func(bytes int)) error {
-	names := c.SnapshotFiles()
-	if a.rt.tasks == nil || len(names) == 0 || c.Spec.Storage != "" { // they lie beside the root, and hold the volumes wherever those are
+	names := a.movingArchives(c)
+	if len(names) == 0 {
 		return nil
 	}
 	conn, err := a.cfg.Dial(as.Peer, a.cfg.Identity.Client(identity.ServerName(identity.Node, as.Migration.Target)))
@@ -32,11 +32,7 @@ func (a *Agent) sendSnapshots(ctx context.Context, c cluster.Container, as migra
 	defer conn.Close()
 	limiter := rootcopy.NewLimiter(as.Migration.BWLimit)
 	for _, name := range names {
-		content, size, err := a.rt.tasks.OpenSnapshotFile(c, name)
-		if errors.Is(err, fs.ErrNotExist) { // it must not hold up an evacuation
-			a.log.Error("a snapshot's archive is missing", "ctid", c.CTID, "file", name)
-			continue
-		}
+		content, size, err := a.openArchive(c, name)
 		if err != nil {
 			return err
 		}
@@ -53,6 +49,41 @@ func (a *Agent) sendSnapshots(ctx context.Context, c cluster.Container, as migra
 		default:
 			return fmt.Errorf("copy its snapshots to %s: %s", as.Migration.Target, status.Convert(err).Message())
 		}
+	}
+	return nil
+}
+
+// movingArchives lists what a migration of c has to copy. On shared storage they lie beside the root, and hold the volumes wherever those are.
+func (a *Agent) movingArchives(c cluster.Container) []string {
+	if a.rt.tasks == nil || c.Spec.Storage != "" {
+		return nil
+	}
+	return c.SnapshotFiles()
+}
+
+// openArchive says what to do about one that is missing on the source.
+func (a *Agent) openArchive(c cluster.Container, name string) (io.ReadCloser, int64, error) {
+	content, size, err := a.rt.tasks.OpenSnapshotFile(c, name)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return content, size, err
+	}
+	what, discard := "its saved memory", "stop --force "+c.CTID
+	for _, s := range c.Snapshots {
+		if name == cluster.RootFile(s.ID) || name == cluster.MemoryFile(s.ID) {
+			what, discard = "its snapshot "+s.Name, "snapshot delete "+c.CTID+" "+s.Name
+		}
+	}
+	return nil, 0, fmt.Errorf("%s is missing on node %s; mount the disk that has it, or give it up with '%s'", what, c.Node, discard)
+}
+
+// checkArrived refuses the files of a container whose archives have not come first: earlier agents skip those that they lack.
+func (a *Agent) checkArrived(c cluster.Container) error {
+	for _, name := range a.movingArchives(c) {
+		content, _, err := a.openArchive(c, name)
+		if err != nil {
+			return err
+		}
+		content.Close()
 	}
 	return nil
 }
