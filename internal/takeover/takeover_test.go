@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,6 +94,18 @@ func TestTheNewerRecordHasTheSecurityGroups(t *testing.T) {
 		rec.SpecGen, rec.Spec.Net.SecurityGroups = one.generation, one.copied
 		if err := TakeFiles(&c, rec); err != nil || !slices.Equal(c.Spec.Net.SecurityGroups, one.want) {
 			t.Errorf("%v: %v, %v", one, c.Spec.Net.SecurityGroups, err)
+		}
+	}
+}
+
+func TestKeptMemoryDoesNotMeetNewerFiles(t *testing.T) {
+	for storage, resumes := range map[string]bool{"": true, "nfs": false} {
+		c, then := container("v"), container("v")
+		c.Spec.Volumes[0].Storage, then.Spec.Volumes[0].Storage, then.Suspended = storage, storage, cluster.Snapshot{ID: 1, Memory: true}
+		cp := Copy{Kind: cluster.FromKept, Volumes: []string{"v"}, Role: cluster.HeldAsKept, Epoch: 2, Record: &then}
+		plan, err := Start(&c, cp, []Copy{cp}, cluster.Node{Name: "n2"}, time.Time{})
+		if warned := strings.Contains(strings.Join(plan.Warnings, ";"), "saved memory"); err != nil || c.IsSuspended() != resumes || warned == resumes {
+			t.Errorf("volume on %q: %+v, %v, %v", storage, c.Suspended, plan.Warnings, err)
 		}
 	}
 }
