@@ -138,6 +138,36 @@ func TakeGiven(c *cluster.Container, has []string) (notes []string) {
 	return notes
 }
 
+// TakeOrigin gives c the template of the root that it goes on from, which is as of at. o is zero if its node does not tell.
+func TakeOrigin(c *cluster.Container, o cluster.Origin, at time.Time) (notes []string) {
+	if cluster.ValidateTemplateName(o.Template) != nil || len(o.Digest) > 64 || strings.Trim(o.Digest, "0123456789abcdef") != "" {
+		return BeforeRebuild(*c, at)
+	}
+	if o.Template == c.Spec.Template && (o.Digest == c.Digest || o.Digest == "" || c.Digest == "") {
+		return nil
+	}
+	c.Spec.Template, c.Digest = o.Template, o.Digest
+	c.SpecGen++
+	return []string{"it has its earlier root again, from the template " + o.Template}
+}
+
+// BeforeRebuild warns of a copy as of at if c's root may have got another template since.
+func BeforeRebuild(c cluster.Container, at time.Time) (notes []string) {
+	restored := c.Task.Kind == cluster.TaskRestoreSnapshot && c.Task.Ended.After(at)
+	if slices.ContainsFunc(c.Snapshots, func(s cluster.Snapshot) bool { return s.Origin.Template != "" && (restored || s.Created.After(at)) }) {
+		return []string{"its root may be from before a rebuild, and not of the template " + c.Spec.Template}
+	}
+	return nil
+}
+
+// Instant is the time of a copy of that age; zero if that is not known.
+func Instant(age time.Duration, now time.Time) time.Time {
+	if age < 0 {
+		return time.Time{}
+	}
+	return now.Add(-age)
+}
+
 // AboveAll is an epoch above e and above all that any masters have given so far. Restored records cannot tell which those are: the same
 // snapshot may have been restored before.
 func AboveAll(e cluster.Epoch, now time.Time) cluster.Epoch {

@@ -39,6 +39,7 @@ type Copy struct {
 	Role   cluster.CopyRole // empty: no node has reported it
 	Epoch  cluster.Epoch
 	Record *cluster.Container // nil: not known
+	Origin cluster.Origin     // of its root; zero: not known
 	// Doubtful: it is taken only if an operator names it.
 	Doubtful bool
 }
@@ -121,7 +122,7 @@ func replica(c cluster.Container, h Host) []Copy {
 		return nil
 	}
 	rec, _ := h.record(cluster.HeldAsReplica, h.Held.Epoch)
-	cp := Copy{Role: cluster.HeldAsReplica, Epoch: h.Held.Epoch, Record: rec.Container}
+	cp := Copy{Role: cluster.HeldAsReplica, Epoch: h.Held.Epoch, Record: rec.Container, Origin: h.Held.Origin}
 	cp.Kind, cp.Age, cp.Volumes = standbyKind(c, h.Name), h.Held.Age, h.Held.Volumes
 	switch {
 	case !h.Held.Complete:

@@ -15,6 +15,12 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 	was, isReplica := *c, cp.Role == cluster.HeldAsReplica
 	p := cluster.FailoverPlan{CTID: c.CTID, From: c.Node, To: to.Name, Source: cluster.FromReplica, Copy: cp.ID, Age: cp.Age, Loss: cp.Age}
 	p.Warn(cluster.CodeOlderData, cp.Notes...)
+	if rec := cp.Record; rec != nil {
+		cp.Origin = cluster.Origin{Template: rec.Spec.Template, Digest: rec.Digest}
+	}
+	if isReplica || cp.Kind == cluster.FromKept {
+		p.Warn(cluster.CodeOlderData, TakeOrigin(c, cp.Origin, Instant(cp.Age, now))...)
+	}
 	for _, o := range all {
 		c.Epoch = max(c.Epoch, o.Epoch)
 	}

@@ -53,6 +53,8 @@ type HeldReplica struct {
 	Error   string   `json:"error,omitempty"` // why the last round failed here
 	// Damage says what else than a round has changed it since that instant. Only an operator who names it starts it then.
 	Damage string `json:"damage,omitempty"`
+	// Origin is that of its root. Agents before [Format6] do not tell.
+	Origin Origin `json:"origin,omitzero"`
 }
 
 // Of tells whether the replica is an earlier state of c's present files.

@@ -84,6 +84,8 @@ type TaskResult struct {
 	NeedsInodes bool `json:"needs_inodes,omitempty"`
 	// ResticID names the snapshot that a backup made in its repository.
 	ResticID string `json:"restic_id,omitempty"`
+	// Template is that of the backup from which a container was recovered. Store format 6.
+	Template string `json:"template,omitempty"`
 	// Diagnostic is that of Error, or else of Warning. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
 }

@@ -29,6 +29,7 @@ func decodeTasks(all []*vzpb.TaskReport) (out map[string]TaskReport, err error) 
 				return nil, fmt.Errorf("task of %.20q: %w", t.Ctid, err)
 			}
 			r.Result.Error, r.Result.Warning, r.Result.ResticID = record.ClipText(r.Result.Error), record.ClipText(r.Result.Warning), record.ClipText(r.Result.ResticID)
+			r.Result.Template = record.ClipText(r.Result.Template)
 			r.Result.Diagnostic = diagnose(r.Result.Diagnostic.Code, t.Ctid)
 		}
 		if out == nil {

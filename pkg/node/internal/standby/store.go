@@ -308,6 +308,7 @@ func (s *Store) List() (held []cluster.HeldReplica, kept []cluster.KeptReport) {
 		if st := r.state; st != nil {
 			held = append(held, cluster.HeldReplica{
 				CopyName: cluster.CopyName{CTID: ctid, Epoch: st.Container.Epoch}, Complete: st.Complete, Age: s.age(st.Instant), Error: r.failure, Damage: st.Damage,
+				Origin:  cluster.Origin{Template: st.Container.Spec.Template, Digest: st.Container.Digest},
 				Volumes: slices.DeleteFunc(slices.Sorted(maps.Keys(st.Trees)), func(name string) bool { return name == "" }),
 			})
 		} else if r.dropping != nil {

@@ -77,7 +77,9 @@ func (t *taskRun) readStored(ctx context.Context, read func(capture.Source) erro
 		if in.Manifest.Spec.Privileged != t.c.Spec.Privileged {
 			return errors.New("only one of the container and the backup's original is privileged; restore the backup as it was, with --as")
 		}
-		t.warnOfGaps(in.Manifest)
+		if t.warnOfGaps(in.Manifest); t.c.Recovering() {
+			t.result.Template = in.Manifest.Spec.Template
+		}
 		from := capture.FromArchive(in)
 		from.Skip = func(name string) error {
 			for tree := in.Part(backup.VolumeTree(name)); ; {

@@ -150,7 +150,9 @@ func Give(c *cluster.Container, to cluster.Node, p *failover.Promotion, seen ses
 		return
 	}
 	c.RevertAttachments()
-	p.Warn(cluster.CodeOlderData, takeover.TakeGiven(c, seen.Nodes[to.Name].ReplicaOf(c.CTID, now).Volumes)...)
+	held := seen.Nodes[to.Name].ReplicaOf(c.CTID, now)
+	p.Warn(cluster.CodeOlderData, takeover.TakeGiven(c, held.Volumes)...)
+	p.Warn(cluster.CodeOlderData, takeover.TakeOrigin(c, held.Origin, takeover.Instant(held.Age, now))...)
 	failover.Promote(c, to, *p, now)
 }
 

@@ -242,6 +242,7 @@ func observeAll(st *store.State, c cluster.Container, owner cluster.Node, m *clu
 	if st.FormatInForce() < cluster.Format6 { // as diag.Gate does, which is too slow for each container in each pass
 		var none cluster.Diagnostic
 		o.c.Diagnostic, o.c.Task.Diagnostic, o.c.Warning.Diagnostic = none, none, none
+		o.c.Task.Template = ""
 		return o
 	}
 	if o.exit {

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
@@ -16,6 +17,10 @@ func endRecovery(c *cluster.Container, to cluster.Node, result cluster.TaskResul
 	if result.Error != "" {
 		c.FailRecovery(cluster.TaskResult{Error: result.Error, Diagnostic: result.Diagnostic}, now)
 		return
+	}
+	if result.Template != c.Spec.Template { // a backup has no digest
+		result.Warning = strings.Join(append(takeover.TakeOrigin(c, cluster.Origin{Template: result.Template}, c.Task.Source.Taken), result.Warning), "; ")
+		result.Warning = strings.TrimSuffix(result.Warning, "; ")
 	}
 	c.CloseTask(result, now)
 	_ = c.Move(cluster.ContainerStopped, "") // an edge of the table

@@ -161,3 +161,12 @@ func TestNoStartWhileAVolumeLeaves(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupBringsItsTemplate(t *testing.T) {
+	c := cluster.Container{CTID: "101", Node: "n1", State: cluster.ContainerStopped, Digest: "a2", Spec: cluster.Spec{Template: "app2"}}
+	c.BeginRecovery("n2", cluster.Task{Kind: cluster.TaskImport, Source: cluster.BackupRef{ID: "b"}}, c.Created)
+	endRecovery(&c, cluster.Node{Name: "n2"}, cluster.TaskResult{Template: "app1"}, c.Created)
+	if c.Spec.Template != "app1" || c.Digest != "" || !strings.Contains(c.Task.Warning, "template app1") {
+		t.Errorf("%s, %q, %q", c.Spec.Template, c.Digest, c.Task.Warning)
+	}
+}

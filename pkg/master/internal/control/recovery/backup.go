@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -75,6 +76,7 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 	cp := p.describe(*c, b)
 	t.Backup, t.To, t.Source, t.Age, t.Loss, t.Warnings, t.WarningDiagnostics = b.BackupRef, to.Name, cluster.FromBackup, cp.Age, cp.Age, nil, nil
 	t.Warn(cluster.CodeLeftOut, append(gaps(*c, cp), moved...)...)
+	t.Warn(cluster.CodeOlderData, takeover.BeforeRebuild(*c, b.Taken)...)
 	if !t.OwnerReports {
 		t.Unfenced = cmp.Or(t.Unfenced, "a restore does not wait for fencing")
 	}
