@@ -145,7 +145,11 @@ func testRebuild(p publisher) {
 	p.awaitLog("saver", "ready.*ready")
 	p.await("its restart", func() error { return p.command("exec", "saver", "rm /data/dump").Run() })
 	p.run(0, "rebuilt", "rebuild", "saver", "--image", image, "--force")
-	p.run(0, "", "rebuild", "saver", "--undo")
+	p.awaitLog("saver", "ready.*ready.*ready")
+	p.run(4, `keeps data in "/data".*--force`, "rebuild", "saver", "--undo")
+	p.await("its restart", func() error { return p.command("exec", "saver", "test -s /data/dump").Run() })
+	p.run(0, "runs", "start", "saver") // until the masters know of it
+	p.run(0, "", "rebuild", "saver", "--undo", "--force")
 	p.run(0, "^keys\n$", "exec", "saver", "cat /data/dump")
 
 	p.run(0, "runs", "create", "shared", "--image", image, "--storage", lab.SharedStorageName, dataVolume, "--start")

@@ -17,8 +17,9 @@ func (c *Client) Rebuild(ctx context.Context, name, template string, force bool)
 	return begin(ctx, c, vzpb.ClusterClient.RebuildContainer, req, "rebuild", c.awaitTask)
 }
 
-// UndoRebuild gives a container the root back that it had before its latest rebuild. Its volumes stay as they are.
-func (c *Client) UndoRebuild(ctx context.Context, name string) (*ContainerOperation, error) {
+// UndoRebuild gives a container the root back that it had before its latest rebuild. Its volumes stay as they are. Without force it is
+// refused for a suspended container, and fails if the root has files where its image keeps data.
+func (c *Client) UndoRebuild(ctx context.Context, name string, force bool) (*ContainerOperation, error) {
 	s, err := c.Container(ctx, name)
 	if err != nil {
 		return nil, err
@@ -26,7 +27,8 @@ func (c *Client) UndoRebuild(ctx context.Context, name string) (*ContainerOperat
 	if undo, _ := s.FindSnapshot(cluster.UndoSnapshot); !undo.RootOnly {
 		return nil, clienterr.Errorf(NotFound, "container %s has no rebuild to undo: it was not rebuilt, or its snapshot %s was deleted", name, cluster.UndoSnapshot)
 	}
-	return c.RestoreSnapshot(ctx, s.CTID, cluster.UndoSnapshot)
+	req := &vzpb.ContainerSnapshotRequest{OpKey: Key(ctx), Name: s.CTID, Snapshot: cluster.UndoSnapshot, Undo: !force}
+	return begin(ctx, c, vzpb.ClusterClient.RestoreContainerSnapshot, req, "restore", c.awaitTask)
 }
 
 // LogPart is a piece of a container's output.

@@ -68,6 +68,8 @@ type Task struct {
 
 	// Rebuild is set in a [TaskRestoreSnapshot] that makes the root anew. Store format 6.
 	Rebuild *Rebuild `json:"rebuild,omitempty"`
+	// Undo: a [TaskRestoreSnapshot] undoes a rebuild, and fails like one if the root has data. Store format 6.
+	Undo bool `json:"undo,omitempty"`
 
 	TaskResult
 	Began time.Time `json:"began"`

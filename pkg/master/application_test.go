@@ -125,6 +125,19 @@ func TestRebuildOrders(t *testing.T) {
 			t.Errorf("after its rebuild: %+v", c)
 		}
 
+		undo := func() error {
+			return errOf(operator.RestoreContainerSnapshot(w.ctx, &vzpb.ContainerSnapshotRequest{OpKey: w.opKey(), Name: "db", Snapshot: cluster.UndoSnapshot, Undo: true}))
+		}
+		if w.succeeds(nil, undo()); !w.named("db").Task.Undo {
+			t.Error("the node is not told to look for data")
+		}
+		w.finishTaskOf("db", "no")
+		w.succeeds(operator.SuspendContainer(w.ctx, &vzpb.TaskRequest{OpKey: w.opKey(), Name: "db"}))
+		w.endProcesses("db")
+		w.finishTaskOf("db", "")
+		w.refusedFor("it is suspended", undo())
+		w.succeeds(operator.StopContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: "db", Force: true}))
+
 		protect := spec(func(s *cluster.Spec) { s.Protect = true })
 		w.succeeds(operator.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: "db", SpecJson: protect, Fields: []string{cluster.FieldProtect}}))
 		w.refusedFor("protected", rebuild(""))

@@ -51,6 +51,14 @@ func (w *world) stopDB(c vzpb.ClusterClient) {
 	w.settle(2 * time.Second)
 }
 
+// endProcesses has n1 report a container as stopped.
+func (w *world) endProcesses(name string) {
+	c, a := w.named(name), w.agents["n1"]
+	a.do(func() {
+		a.copies[slices.IndexFunc(a.copies, func(cp *vzpb.CopyReport) bool { return cp.Ctid == c.CTID })].State = string(cluster.CopyStopped)
+	})
+}
+
 // finishTaskOf has n1 report the end of a container's task.
 func (w *world) finishTaskOf(name, failure string) {
 	c, a := w.named(name), w.agents["n1"]
@@ -229,11 +237,7 @@ func TestTaskThatWasCancelledTooLate(t *testing.T) {
 		}
 		w.running(admin, "web", "n1")
 		w.succeeds(admin.SuspendContainer(w.ctx, &vzpb.TaskRequest{OpKey: w.opKey(), Name: "db"}))
-		n1 := w.agents["n1"]
-		ctid := w.named("db").CTID
-		n1.do(func() {
-			n1.copies[slices.IndexFunc(n1.copies, func(cp *vzpb.CopyReport) bool { return cp.Ctid == ctid })].State = string(cluster.CopyStopped)
-		})
+		w.endProcesses("db")
 		if cancelTooLate("db"); !w.named("db").IsSuspended() {
 			w.t.Errorf("its memory is forgotten: %+v", w.named("db").Task)
 		}

@@ -134,6 +134,7 @@ type ContainerSnapshotRequest struct {
 	Description   string                 `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`            // create
 	Memory        bool                   `protobuf:"varint,5,opt,name=memory,proto3" json:"memory,omitempty"`                     // create: save the processes too
 	NoMemory      bool                   `protobuf:"varint,6,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"` // restore: only the files, although the snapshot has memory
+	Undo          bool                   `protobuf:"varint,7,opt,name=undo,proto3" json:"undo,omitempty"`                         // restore: it undoes a rebuild, and is refused like one if data or saved memory would be lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,6 +207,13 @@ func (x *ContainerSnapshotRequest) GetMemory() bool {
 func (x *ContainerSnapshotRequest) GetNoMemory() bool {
 	if x != nil {
 		return x.NoMemory
+	}
+	return false
+}
+
+func (x *ContainerSnapshotRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
 	}
 	return false
 }
@@ -1488,14 +1496,15 @@ const file_backup_proto_rawDesc = "" +
 	"\fbackup.proto\x12\x05vz.v1\x1a\fcommon.proto\"8\n" +
 	"\vTaskRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xb8\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xcc\x01\n" +
 	"\x18ContainerSnapshotRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12\x16\n" +
 	"\x06memory\x18\x05 \x01(\bR\x06memory\x12\x1b\n" +
-	"\tno_memory\x18\x06 \x01(\bR\bnoMemory\"m\n" +
+	"\tno_memory\x18\x06 \x01(\bR\bnoMemory\x12\x12\n" +
+	"\x04undo\x18\a \x01(\bR\x04undo\"m\n" +
 	"\x0eRebuildRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +

@@ -45,7 +45,7 @@ replaces. On a terminal you are asked first, unless --yes.`,
 			}
 			var op *client.ContainerOperation
 			if undo {
-				op, err = a.API().UndoRebuild(o.Keyed(ctx), d.CTID)
+				op, err = a.API().UndoRebuild(o.Keyed(ctx), d.CTID, force)
 			} else {
 				op, err = a.API().Rebuild(o.Keyed(ctx), d.CTID, template, force)
 			}
@@ -61,9 +61,8 @@ replaces. On a terminal you are asked first, unless --yes.`,
 	f := cmd.Flags()
 	image.Register(f, "the new image")
 	f.StringVar(&template, "ostemplate", "", "the `TEMPLATE` of the new root")
-	f.BoolVar(&force, "force", false, "go on although the root has files where its image keeps data; only the snapshot has them then")
+	f.BoolVar(&force, "force", false, "go on although the root has files where its image keeps data; only the snapshot has them then. With --undo they are lost, as is saved memory")
 	f.BoolVar(&undo, "undo", false, "go back to the root from before the latest rebuild; later changes to the root are lost")
 	cmd.MarkFlagsMutuallyExclusive("image", "ostemplate", "undo")
-	cmd.MarkFlagsMutuallyExclusive("force", "undo")
 	return o.Task(cmd)
 }

@@ -85,6 +85,9 @@ func (s *Server) RestoreContainerSnapshot(ctx context.Context, r *vzpb.Container
 		snap, err := findSnapshot(c, r.Snapshot)
 		err = cmp.Or(err, record.Unprotected(c, "restore a snapshot"))
 		t := cluster.Task{Kind: cluster.TaskRestoreSnapshot, Snapshot: snap.Name, Memory: snap.Memory && !r.NoMemory}
+		if t.Undo = r.Undo && snap.RootOnly; r.Undo {
+			err = cmp.Or(err, record.Awake(c))
+		}
 		if n, _ := tx.Nodes().Get(c.Node); t.Memory && n.Maintenance.State == cluster.NodeDrained {
 			err = diag.Mark(cluster.CodeNodeDrained, cluster.NodeRef(n.Name),
 				rpcerr.Refuse("container %s: its node %s is drained and may be powered off; 'restore %[2]s' first", record.Label(c), n.Name))

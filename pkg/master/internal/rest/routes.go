@@ -81,9 +81,9 @@ func routes() []*route {
 		to("GET /v1/containers/{container}/terminal", "Exec", "Open a shell over a WebSocket", custom(terminal)),
 
 		to("POST /v1/containers/{container}/suspend", "SuspendContainer", "Suspend a container"),
-		to("POST /v1/containers/{container}/snapshots", "CreateContainerSnapshot", "Create a snapshot", without("no_memory")),
+		to("POST /v1/containers/{container}/snapshots", "CreateContainerSnapshot", "Create a snapshot", without("no_memory", "undo")),
 		to("POST /v1/containers/{container}/snapshots/{snapshot}/restore", "RestoreContainerSnapshot", "Restore a snapshot", without("description", "memory")),
-		to("DELETE /v1/containers/{container}/snapshots/{snapshot}", "DeleteContainerSnapshot", "Delete a snapshot", without("description", "memory", "no_memory")),
+		to("DELETE /v1/containers/{container}/snapshots/{snapshot}", "DeleteContainerSnapshot", "Delete a snapshot", without("description", "memory", "no_memory", "undo")),
 		to("POST /v1/containers/{container}/rebuild", "RebuildContainer", "Make the root anew from a template"),
 		to("DELETE /v1/containers/{container}/volumes/{volume}", "DeleteVolume", "Delete a volume"),
 		to("POST /v1/containers/{container}/volumes/{volume}/move", "MoveVolume", "Give a volume to another container"),

@@ -57,7 +57,7 @@ func (t *taskRun) rebuild(ctx context.Context) error {
 
 // refuseDataLoss finds data that the new root would lack.
 func (t *taskRun) refuseDataLoss(ctx context.Context) error {
-	if !t.c.Spec.Application || t.c.Task.Rebuild.Force {
+	if to := t.c.Task.Rebuild; !t.c.Spec.Application || !t.c.Task.Undo && (to == nil || to.Force) {
 		return nil
 	}
 	root, err := t.copies.Root(t.c).Mount(ctx)

@@ -37,6 +37,9 @@ func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 	if !ok {
 		return fmt.Errorf("there is no snapshot %s", c.Task.Snapshot)
 	}
+	if err := t.refuseDataLoss(ctx); err != nil {
+		return err
+	}
 	if c.Task.Memory {
 		if err := t.linkMemory(ctx, snap); err != nil {
 			return err
@@ -53,7 +56,9 @@ func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
 	c := t.c
 	set, err := t.stageFiles(ctx, open)
 	if err == nil && c.ReplacesOnlyRoot() && c.Task.Rebuild == nil { // a rebuild has done that before it saved the root
-		err = t.shutDown(ctx)
+		if err = t.shutDown(ctx); err == nil {
+			err = t.refuseDataLoss(ctx)
+		}
 	}
 	if err == nil {
 		err = errors.Join(ctx.Err(), t.copies.Claim(ctx, c))
