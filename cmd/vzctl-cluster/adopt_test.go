@@ -48,3 +48,21 @@ func TestPolicyRemovesNoBackupsOfAnAdoptedContainer(t *testing.T) {
 		w.wantBackups("db", 1)
 	})
 }
+
+func TestFailoverTakesNoIDRangeOfAnotherContainer(t *testing.T) {
+	inWorld(t, sim.Topology{Masters: 1, Nodes: 2, Tasks: true}, func(w *world) {
+		w.do("save-masters")
+		w.create("500 --ram 64M --on n2")
+		w.do("power-off n2; restore-masters; wait 2m")
+		w.want(0, "create 400 --ram 64M --on n1 --ostemplate t")
+		w.create("500 --ram 64M --on n1")
+		w.want(0, "stop 500")
+		w.do("boot n2; wait 1m")
+		w.want(4, "failover 500 --from kept --dry-run", "container 400 has the same range of IDs")
+		w.want(4, "failover 500 --from kept", "container 400 has the same range of IDs")
+		w.MayDestroy("400")
+		w.want(0, "destroy 400")
+		w.want(0, "failover 500 --from kept")
+		w.create("600 --ram 64M") // not in the slot of 500's MAC address
+	})
+}

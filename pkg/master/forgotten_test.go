@@ -16,6 +16,9 @@ func TestForgottenContainerKeepsItsIDRange(t *testing.T) {
 		w.stop("n2")
 		w.settle(30 * time.Second)
 		w.succeeds(c.RemoveNode(w.ctx, &vzpb.RemoveNodeRequest{OpKey: w.opKey(), Name: "n2", Force: true}))
+		w.running(c, lost.CTID, "n1") // as when its backup is restored
+		w.succeeds(c.DestroyContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: lost.CTID, Force: true}))
+		w.settle(5 * time.Second)
 		if next := w.container(w.running(c, "next", "n1")); next.IDBase == lost.IDBase {
 			w.t.Errorf("both have the IDs from %d", lost.IDBase)
 		}

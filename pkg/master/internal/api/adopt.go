@@ -46,7 +46,7 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 			}
 			was.Spec.Privileged, was.Spec.Binds, was.Spec.Devices = c.Spec.Privileged, c.Spec.Binds, c.Spec.Devices
 			was.IDBase, was.AttachmentsBefore, was.Reason, was.Diagnostic = c.IDBase, c.AttachmentsBefore, "", cluster.Diagnostic{}
-			c = was
+			c, err = was, tx.CheckRange(was)
 		} else if err == nil {
 			lifecycle.StoreRuling(tx.Tx, was, "", nil, now)
 			c.Epoch, err = max(c.Epoch, was.Epoch+1), tx.CheckOrphan(c, replaced)

@@ -127,18 +127,20 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 			return err
 		}
 	}
-	if gone, ok := st.Gone().Get(c.CTID); ok {
+	gone, wasKnown := st.Gone().Get(c.CTID)
+	if wasKnown {
 		c.Epoch, c.FirstEpoch = gone.Epoch+1, gone.FirstEpoch // an old copy that turns up must not be taken for this container
 	}
 	if at, ok := held[c.CTID]; ok && at.Epoch >= c.Epoch {
 		return rpcerr.Refuse("container %s: node %s holds a copy of it that the records don't know; choose another CTID", c.CTID, at.Node)
 	}
-	if meta, _ := st.Meta(); meta.TermBase >= snapfile.Jump && meta.Format >= cluster.Format6 {
+	meta, _ := st.Meta()
+	if meta.TermBase >= snapfile.Jump && meta.Format >= cluster.Format6 {
 		c.Epoch = takeover.AboveAll(max(c.Epoch, cluster.Epoch(meta.TermBase)), time.Now()) // the records were restored, so a silent node may have another container with this CTID
 		c.FirstEpoch = c.Epoch
 	}
 	slots, addresses := tx.orphanClaims(held)
-	slot, err := a.freeSlot(slots)
+	slot, err := a.freeSlot(gone.IDBase, func(slot int) bool { return !slots[slot] && a.taken.macs[macAddr(meta.ClusterID, slot)] == "" })
 	if err != nil {
 		return err
 	}
@@ -146,7 +148,6 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		c.IDBase = idBase(slot)
 	}
 	if c.Spec.Net.MAC == "" {
-		meta, _ := st.Meta()
 		c.Spec.Net.MAC = macAddr(meta.ClusterID, slot)
 	}
 	c.Spec.Net, err = tx.AssignAddresses(c.CTID, cluster.Network{}, c.Spec.Net, addresses...)
@@ -174,15 +175,19 @@ func (a *Allocator) freeCTID(held map[string]session.HeldCopy) (string, error) {
 	return strconv.Itoa(n), nil
 }
 
-// freeSlot returns the lowest slot that no container uses. Those of forgotten containers, which may yet be adopted, come last.
-func (a *Allocator) freeSlot(avoid map[int]bool) (int, error) {
+// freeSlot returns the lowest slot that no container uses. Those of forgotten containers, which may yet be adopted, come last. own is the
+// range of one that had the new container's CTID: the new one takes it, and so keeps it free for that one's files.
+func (a *Allocator) freeSlot(own uint32, usable func(slot int) bool) (int, error) {
+	if slot, ok := slotOf(cluster.Container{IDBase: own}); ok && a.taken.slots.used[slot] == 0 && usable(slot) {
+		return slot, nil
+	}
 	forgotten := map[uint32]bool{}
 	for _, base := range a.taken.forgotten {
 		forgotten[base] = true
 	}
-	n, ok := a.taken.slots.lowest(maxSlots, func(slot int) bool { return !avoid[slot] && !forgotten[idBase(slot)] })
+	n, ok := a.taken.slots.lowest(maxSlots, func(slot int) bool { return usable(slot) && !forgotten[idBase(slot)] })
 	if !ok {
-		n, ok = a.taken.slots.lowest(maxSlots, func(slot int) bool { return !avoid[slot] })
+		n, ok = a.taken.slots.lowest(maxSlots, usable)
 	}
 	if !ok {
 		return 0, rpcerr.Refuse("all %d id ranges are in use; destroy a container", maxSlots)

@@ -49,6 +49,20 @@ func (tx *Txn) CheckOrphan(c cluster.Container, obsolete func(ctid string) bool)
 	return tx.CheckNetworks(c, c.Spec.Net)
 }
 
+// CheckRange refuses the files of a copy, as c has them, if their range of IDs is not that of c's record and another container has it.
+func (tx *Txn) CheckRange(c cluster.Container) error {
+	slot, _ := slotOf(c)
+	if c.IDBase == 0 || tx.a.taken.by[c.CTID].slot == slot {
+		return nil
+	}
+	for ctid, other := range tx.a.taken.by {
+		if other.slot == slot {
+			return rpcerr.Refuse("container %s has the same range of IDs; destroy that one, or replace it by a clone", tx.a.label(ctid))
+		}
+	}
+	return nil
+}
+
 func overlap[T comparable](a, b []T) bool {
 	return slices.ContainsFunc(a, func(one T) bool { return slices.Contains(b, one) })
 }

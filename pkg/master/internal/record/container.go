@@ -174,6 +174,9 @@ func NothingGiven(c cluster.Container) error {
 // Tombstone takes the place of c's record.
 func Tombstone(st *store.State, c cluster.Container, now time.Time) cluster.Gone {
 	gone := cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now, Failure: RestoreFailure(c), FirstEpoch: c.FirstEpoch}
+	if c.FirstEpoch != 0 { // it may have the range of a forgotten container with its CTID
+		gone.IDBase = c.IDBase
+	}
 	if c.Epoch-c.FirstEpoch >= snapfile.Jump && st.FormatInForce() >= cluster.Format6 {
 		gone.Created = c.Created
 	}

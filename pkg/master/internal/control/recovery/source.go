@@ -132,5 +132,5 @@ func (p Planner) from(tx *placement.Txn, t Takeover, cp takeover.Copy) (_ Takeov
 		_, err = tx.Choose(placement.Request{Container: c, Node: cp.Node})
 	}
 	t.Warn(cluster.CodeOtherCopy, alternatives(t.copies, cp)...)
-	return t, err
+	return t, cmp.Or(tx.CheckRange(t.next), err)
 }
