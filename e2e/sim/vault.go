@@ -39,7 +39,7 @@ func (v *vault) add(c cluster.Container, count uint64) string {
 	defer v.mu.Unlock()
 	v.made++
 	ref := cluster.BackupRef{ID: fmt.Sprintf("%08x", v.made), CTID: c.CTID, Taken: c.Task.Began}
-	v.all = append(v.all, vaulted{cluster.StoredBackup{BackupRef: ref, Name: c.Name, Created: c.Created, Task: c.Task.ID, VolumesKnown: true}, c.Spec, count})
+	v.all = append(v.all, vaulted{cluster.StoredBackup{BackupRef: ref, Name: c.Name, Created: c.Created, Task: c.Task.ID, VolumesKnown: true, Schedule: c.Backups}, c.Spec, count})
 	return ref.ID
 }
 

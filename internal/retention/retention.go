@@ -83,7 +83,7 @@ func forgottenSchedule(series []cluster.StoredBackup) int {
 			last, newest = i, set
 		}
 	}
-	if latest.Task == 0 || latest.Schedule.Keep == (cluster.Retention{}) || series[last].Schedule.Keep == latest.Schedule.Keep {
+	if latest.Task == 0 || series[last].Schedule.Keep == latest.Schedule.Keep {
 		return -1
 	}
 	return last

@@ -83,6 +83,7 @@ const (
 	CodeNotCreated       = "not-created"
 	CodeHostPathMissing  = "host-path-missing"
 	CodePruneFailed      = "prune-failed"
+	CodeBackupSpared     = "backup-spared"
 	CodeUnchecked        = "unchecked"
 )
 

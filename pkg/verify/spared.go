@@ -31,7 +31,7 @@ func sparedBackups(s *Snapshot, f found) {
 			case cluster.SparedLater:
 				why = "it seems newer than the latest, since a clock was wrong or the masters were restored; older ones may stay for it too"
 			case cluster.SparedSchedule:
-				why, do = "the masters have forgotten a change of its schedule, so what that keeps stays too", "set the schedule or policy again with 'vzctl-cluster backup-schedule set'"
+				why, do = "the masters have forgotten a change of its schedule, so what that keeps stays too", "'vzctl-cluster backup-schedule set' with all the --keep flags that you want; the tags in 'restic snapshots' show the former ones"
 			}
 			f(cluster.Finding{Code: "backup-spared", Severity: cluster.Note, Object: title(s.Containers[i]),
 				Text: fmt.Sprintf("its backup %.8s of %s in %s does not expire: %s", b.ID, day(b.Taken), r.Name, why),

@@ -35,7 +35,9 @@ func adopt(ctx context.Context, a *app.Invocation, o *app.Order, ctid string) er
 	}
 	d.Warnings, d.WarningDiagnostics = accepted.Warnings, accepted.WarningDiagnostics
 	follow.Warned(a, d)
-	a.Warn("nodes do not know its forwarded ports and its backup schedule; check them. None of its backups expires until 'backup-schedule set' or 'delete'")
+	if a.Warn("nodes do not know its forwarded ports and its backup schedule; check them"); d.ScheduleUnknown {
+		a.Warn("none of its backups expires until 'backup-schedule set' or 'delete'")
+	}
 	if d.Untraced { // the reason names the failover
 		return follow.Done(a, o, d, "", "has a record again, but "+d.Reason)
 	}

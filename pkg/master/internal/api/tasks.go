@@ -124,7 +124,7 @@ func (s *Server) BackupToRepository(ctx context.Context, r *vzpb.RepositoryReque
 		t.Exclude, err = exclusions(tx.State(), r.Exclude)
 		return t, err
 	})
-	return warn(out, cluster.CodeLeftOut, warnings...), err
+	return warn(out, cluster.CodeBackupSpared, warnings...), err
 }
 
 // keepByHand widens the retention of a backup by hand, so that it removes nothing that c's schedule is to keep.

@@ -28,7 +28,10 @@ func Inherited(policies record.Getter[cluster.BackupPolicy], c *cluster.Containe
 	}
 	p, ok := policyOf(policies, c.Spec.Rules.Pool)
 	if !ok || c.State == cluster.ContainerFailed {
-		return cluster.BackupSchedule{}, b.Policy != ""
+		if b.Policy == "" || b.Set.IsZero() {
+			return cluster.BackupSchedule{}, b.Policy != ""
+		}
+		return cluster.BackupSchedule{Set: after(b.Set, now)}, true // or its backups would seem to be of a forgotten schedule
 	}
 	if c.ScheduleUnknown { // its own may have kept more
 		p.Keep, p.Set = cluster.Retention{}, time.Time{}
