@@ -33,15 +33,15 @@ type Files interface {
 
 // ImageOf returns the configuration that a root was made with. One from a plain template has none.
 func ImageOf(root Files) (cluster.Image, error) {
-	image, err := anyImageOf(root)
+	image, err := parseImage(root.Read(configFile))
 	if err == nil && image.Validate() != nil { // the guest may have written it, and its parts multiply each other
 		return cluster.Image{}, fmt.Errorf("its %s is larger than %d KiB; shorten it, or rebuild the container", configFile, cluster.MaxImageConfig>>10)
 	}
 	return image, err
 }
 
-func anyImageOf(root Files) (image cluster.Image, err error) {
-	if text := root.Read(configFile); text != "" && json.Unmarshal([]byte(text), &image) != nil {
+func parseImage(text string) (image cluster.Image, err error) {
+	if text != "" && json.Unmarshal([]byte(text), &image) != nil {
 		return cluster.Image{}, errors.New("its " + configFile + " is damaged; remove it and give --entrypoint, or rebuild the container")
 	}
 	return image, nil

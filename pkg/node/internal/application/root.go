@@ -10,8 +10,6 @@ import (
 	"os/exec"
 	"slices"
 
-	"github.com/moby/sys/user"
-
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 )
@@ -79,26 +77,20 @@ func SettingsIn(c cluster.Container, dir string) cluster.Image {
 	return Settings(c.Spec, image)
 }
 
-// HasWorkDir tells whether the root of a running container has the working directory of s, for its root user or the application's.
+// HasWorkDir tells whether the root of a running container has the working directory of s.
 func HasWorkDir(c cluster.Container, dir string, s cluster.Image) (found bool) {
-	var who user.ExecUser
-	look := func(root *guestfs.Root) (err error) {
+	_ = guestfs.Within(dir, c.IDBase, func(root *guestfs.Root) error {
 		info := root.Stat(s.WorkDir)
-		if found = info != nil && info.IsDir(); !found {
-			who, err = userOf(s, root)
-		}
-		return err
-	}
-	if err := guestfs.Within(dir, c.IDBase, look); err == nil && who.Uid != 0 {
-		_ = guestfs.Within(dir, c.IDBase+uint32(who.Uid), look)
-	}
+		found = info != nil && info.IsDir()
+		return nil
+	})
 	return found
 }
 
 // DataInRoot returns a directory in which the image keeps data, if that has files and lies on no volume.
 func DataInRoot(spec cluster.Spec, dir string) (found string, err error) {
 	err = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
-		image, _ := anyImageOf(root) // a rebuild is the way out of that
+		image, _ := parseImage(root.Peek(configFile)) // a rebuild is the way out of that
 		for _, data := range image.Volumes {
 			if !spec.Mounts(data) && slices.ContainsFunc(root.List(data), func(name string) bool { return !spec.Mounts(data + "/" + name) }) {
 				found = data

@@ -64,7 +64,7 @@ var execLine = regexp.MustCompile(`(?m)^\s*exec\s+(?:\S*env\s+(?:-\S*\s+|\w+=\S*
 
 // startsSystemd tells whether a program is a script whose last exec is that of systemd. NixOS's names it by a link that its boot makes.
 func startsSystemd(root *guestfs.Root, name string, depth int) bool {
-	script := root.Read(name)
+	script := root.Peek(name)
 	if depth == 0 || !strings.HasPrefix(script, "#!") {
 		return false
 	}

@@ -16,7 +16,7 @@ type sysvinit struct{ program }
 
 func (sysvinit) Examine(root *guestfs.Root, args []string) (Needs, error) {
 	tab := readInittab(root, "/etc/inittab.d/*.tab")
-	if len(args) == 1 && !tab.initDefault && strings.Contains(root.Read(args[0]), "Enter runlevel") {
+	if len(args) == 1 && !tab.initDefault && strings.Contains(root.Peek(args[0]), "Enter runlevel") {
 		return Needs{}, errors.New("its /etc/inittab has no initdefault line, so sysvinit would wait at a prompt for a runlevel; " +
 			"name one with --init '" + args[0] + " 2'")
 	}

@@ -19,8 +19,7 @@ const (
 func systemdVersion(dir, init string) (version int) {
 	_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
 		if version = libraryVersion(root, init); version == 0 { // before version 231 there was no library
-			code, _ := root.LoadUpTo(init, maxProgram)
-			version = firstNumber(greeting, code)
+			version = firstNumber(greeting, root.PeekUpTo(init, maxProgram))
 		}
 		return nil
 	})

@@ -14,8 +14,6 @@ import (
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
-
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // Bounds of what is read of a guest.
@@ -34,9 +32,13 @@ const (
 // ErrTooMuch is the result of a [Within] whose budget is spent. From then on no file was found, and none was changed.
 var ErrTooMuch = errors.New("reading its files is too much work")
 
+// ErrUnread is the same after a file that could not be read. To go on would take it for a missing one.
+var ErrUnread = errors.New("one of its files cannot be read")
+
 // Root is the root directory of a guest. Paths are absolute, and resolve as they do in the guest: no symbolic link leads out of its root.
 type Root struct {
 	root    int
+	rights  *Rights
 	Changed bool // something was written or removed
 
 	opens int
@@ -45,7 +47,7 @@ type Root struct {
 	spent error
 }
 
-// Within runs do with the rights of the guest's user owner, who also owns the new files. 0 is the host's root: that is only for a
+// Within runs do with the [Rights] of the guest's root user owner, who also owns the new files. 0 is the host's root: that is only for a
 // directory without the guest's mounts, which may show files of the host.
 func Within(dir string, owner uint32, do func(*Root) error) error {
 	root, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -53,8 +55,8 @@ func Within(dir string, owner uint32, do func(*Root) error) error {
 		return &os.PathError{Op: "open", Path: dir, Err: err}
 	}
 	defer unix.Close(root)
-	return As(owner, func() error {
-		f := &Root{root: root, began: threadCPU()}
+	return As(owner, func(rights *Rights) error {
+		f := &Root{root: root, rights: rights, began: threadCPU()}
 		err := do(f)
 		return cmp.Or(f.spent, err)
 	})
@@ -74,41 +76,9 @@ func (f *Root) affords(name string) bool {
 	return f.spent == nil
 }
 
-// As runs do on a thread that has no umask, and to files only the rights of the user and group owner.
-func As(owner uint32, do func() error) error {
-	return thread.Do(func() error {
-		if groups, _ := unix.Getgroups(); len(groups) > 0 && owner != 0 && unix.Geteuid() == 0 {
-			if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, 0, 0, 0); errno != 0 { // of this thread alone
-				return os.NewSyscallError("setgroups", errno)
-			}
-		}
-		if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setfsgid(int(owner)), unix.Setfsuid(int(owner))); err != nil {
-			return err
-		}
-		unix.Umask(0)
-		return do()
-	})
-}
-
-func (f *Root) open(name string, flags int) (*os.File, error) {
-	if f.opens++; !f.affords(name) {
-		return nil, f.spent
-	}
-	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
-	for tries := 100; ; tries-- {
-		fd, err := unix.Openat2(f.root, name, &how)
-		if err == nil {
-			return os.NewFile(uintptr(fd), name), nil
-		}
-		if err != unix.EINTR && err != unix.EAGAIN || tries == 0 { // EAGAIN: a rename anywhere on the host, while it resolved ".."
-			return nil, &os.PathError{Op: "open", Path: name, Err: err}
-		}
-	}
-}
-
 // Stat follows symbolic links. It returns nil if there is no such file.
 func (f *Root) Stat(name string) os.FileInfo {
-	file, err := f.open(name, unix.O_PATH)
+	file, err := f.find(name, 0)
 	if err != nil {
 		return nil
 	}
@@ -120,23 +90,22 @@ func (f *Root) Stat(name string) os.FileInfo {
 // Exists follows symbolic links.
 func (f *Root) Exists(name string) bool { return f.Stat(name) != nil }
 
-// inParent calls do with the directory of a file, and the file's name there.
+// inParent calls do with the directory of a file, and the file's name there, as [Rights.Over] does.
 func (f *Root) inParent(name string, do func(dir int, base string) error) error {
-	dir, err := f.open(path.Dir(name), unix.O_PATH|unix.O_DIRECTORY)
+	dir, err := f.find(path.Dir(name), 0)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	return do(int(dir.Fd()), path.Base(name))
+	fd := int(dir.Fd())
+	return f.rights.Over(fd, func() error { return do(fd, path.Base(name)) })
 }
 
 // Link returns the target of a symbolic link; empty for anything else.
 func (f *Root) Link(name string) (target string) {
 	_ = f.inParent(name, func(dir int, base string) error {
-		buf := make([]byte, unix.PathMax)
-		n, err := unix.Readlinkat(dir, base, buf)
-		target = string(buf[:max(n, 0)])
-		return err
+		target = readLink(dir, base)
+		return nil
 	})
 	return target
 }
@@ -153,7 +122,7 @@ type links struct{ *Root }
 func (l links) Readlink(name string) (string, error) { return l.Link(name), l.spent }
 
 func (l links) Lstat(name string) (os.FileInfo, error) {
-	file, err := l.open(name, unix.O_PATH|unix.O_NOFOLLOW)
+	file, err := l.find(name, unix.O_NOFOLLOW)
 	if err != nil {
 		return nil, err
 	}
@@ -161,35 +130,61 @@ func (l links) Lstat(name string) (os.FileInfo, error) {
 	return file.Stat()
 }
 
-// Load returns the text of a regular file; ok is false for anything else.
-func (f *Root) Load(name string) (text string, ok bool) { return f.LoadUpTo(name, maxFile) }
-
-// LoadUpTo is [Root.Load] for a file of at most limit bytes.
-func (f *Root) LoadUpTo(name string, limit int64) (text string, ok bool) {
-	if info := f.Stat(name); info == nil || !info.Mode().IsRegular() || info.Size() > limit {
-		return "", false
-	} else if info.Size() == 0 { // as the files of /proc are, some of which block
-		return "", true
+// Load returns the text of a regular file; ok is false for anything else. If that may be there but cannot be read, the [Within] ends
+// with [ErrUnread].
+func (f *Root) Load(name string) (text string, ok bool) {
+	text, ok, err := f.load(name, maxFile)
+	if err != nil && f.spent == nil {
+		f.spent = fmt.Errorf("%w: %.200q: %v", ErrUnread, name, err)
 	}
-	file, err := f.open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY)
-	if err != nil {
-		return "", false
-	}
-	defer file.Close()
-	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() { // the guest has swapped it
-		return "", false
-	}
-	raw, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if f.bytes += int64(len(raw)); !f.affords(name) {
-		return "", false
-	}
-	return string(raw), err == nil && int64(len(raw)) <= limit
+	return text, ok
 }
 
 // Read is [Root.Load] where a missing file counts as empty.
 func (f *Root) Read(name string) string {
 	text, _ := f.Load(name)
 	return text
+}
+
+// Peek is [Root.Read] for a search among files that may be anything, such as programs. One that cannot be read counts as empty too.
+func (f *Root) Peek(name string) string { return f.PeekUpTo(name, maxFile) }
+
+// PeekUpTo is [Root.Peek] for a file of at most limit bytes.
+func (f *Root) PeekUpTo(name string, limit int64) string {
+	text, _, _ := f.load(name, limit)
+	return text
+}
+
+func (f *Root) load(name string, limit int64) (text string, ok bool, err error) {
+	found, err := f.find(name, 0)
+	if err != nil {
+		if err = errors.Unwrap(err); slices.Contains([]error{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ENAMETOOLONG}, err) {
+			err = nil
+		}
+		return "", false, err
+	}
+	defer found.Close()
+	tooLarge := func() error { return fmt.Errorf("it is larger than %d MiB; shorten it", limit>>20) }
+	switch info, err := found.Stat(); {
+	case err != nil || !info.Mode().IsRegular():
+		return "", false, err
+	case info.Size() > limit:
+		return "", false, tooLarge()
+	case info.Size() == 0: // as the files of /proc are, some of which block
+		return "", true, nil
+	}
+	file, err := f.reopen(found, 0)
+	if err != nil {
+		return "", false, err
+	}
+	defer file.Close()
+	raw, err := io.ReadAll(io.LimitReader(file, limit+1))
+	if f.bytes += int64(len(raw)); err != nil || !f.affords(name) {
+		return "", false, err
+	} else if int64(len(raw)) > limit {
+		return "", false, tooLarge()
+	}
+	return string(raw), true, nil
 }
 
 // Glob returns the paths that match absolute patterns, those of each in order.
@@ -239,7 +234,12 @@ func (f *Root) List(dir string) []string { return f.ListUpTo(dir, MaxEntries) }
 
 // ListUpTo is [Root.List] with another limit.
 func (f *Root) ListUpTo(dir string, limit int) []string {
-	file, err := f.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
+	found, err := f.find(dir, 0)
+	if err != nil {
+		return nil
+	}
+	defer found.Close()
+	file, err := f.reopen(found, unix.O_DIRECTORY)
 	if err != nil {
 		return nil
 	}
@@ -250,14 +250,26 @@ func (f *Root) ListUpTo(dir string, limit int) []string {
 }
 
 // MkdirAll makes a directory and those above it.
-func (f *Root) MkdirAll(dir string) error {
+func (f *Root) MkdirAll(dir string) error { return f.MkdirAllFor(dir, 0, 0) }
+
+// MkdirAllFor is [Root.MkdirAll], but what it makes in a directory of the guest's user uid belongs to that user and to gid.
+func (f *Root) MkdirAllFor(dir string, uid, gid int) error {
 	if dir == "/" || f.Exists(dir) {
 		return nil
 	}
-	if err := f.MkdirAll(path.Dir(dir)); err != nil {
+	if err := f.MkdirAllFor(path.Dir(dir), uid, gid); err != nil {
 		return err
 	}
-	return f.inParent(dir, func(parent int, base string) error { return unix.Mkdirat(parent, base, 0o755) })
+	return f.inParent(dir, func(parent int, base string) error {
+		var st unix.Stat_t
+		if root := int(f.rights.owner); uid != 0 && unix.Fstat(parent, &st) == nil && int(st.Uid) == root+uid {
+			defer become(root, root)
+			if err := become(root+uid, root+gid); err != nil {
+				return err
+			}
+		}
+		return unix.Mkdirat(parent, base, 0o755)
+	})
 }
 
 // Put gives a file a text. With an empty one it removes the file.
@@ -266,7 +278,7 @@ func (f *Root) Put(name, text string, mode os.FileMode) error {
 		f.Remove(name)
 		return nil
 	}
-	if f.Link(name) == "" && f.Read(name) == text {
+	if f.Link(name) == "" && f.Peek(name) == text {
 		return nil
 	}
 	return f.Replace(name, text, mode)
@@ -281,6 +293,28 @@ func (f *Root) Remove(name string) {
 
 // Replace is atomic, also in a crash.
 func (f *Root) Replace(name, text string, mode os.FileMode) error {
+	return f.replace(name, text, mode, nil)
+}
+
+// Rewrite is [Root.Replace] for a file of the guest's own: see [Inherit]. In the place of anything but a regular file it makes one that all can read.
+func (f *Root) Rewrite(name, text string) error {
+	old, err := f.find(name, unix.O_NOFOLLOW)
+	if errors.Is(err, unix.ENOENT) {
+		return f.Replace(name, text, 0o644)
+	} else if err != nil {
+		return err
+	}
+	defer old.Close()
+	if info, err := old.Stat(); err != nil {
+		return err
+	} else if !info.Mode().IsRegular() {
+		return f.Replace(name, text, 0o644)
+	}
+	return f.replace(name, text, 0o600, old)
+}
+
+// replace has the new file inherit from old, unless that is nil.
+func (f *Root) replace(name, text string, mode os.FileMode, old *os.File) error {
 	err := f.MkdirAll(path.Dir(name))
 	if err == nil {
 		err = f.inParent(name, func(dir int, base string) error {
@@ -291,7 +325,10 @@ func (f *Root) Replace(name, text string, mode os.FileMode) error {
 				return err
 			}
 			file := os.NewFile(uintptr(fd), name)
-			_, err = file.WriteString(text)
+			if _, err = file.WriteString(text); err == nil && old != nil {
+				from := int(old.Fd())
+				err = f.rights.with(f.rights.owns(fd) && f.rights.owns(from), func() error { return Inherit(fd, from) })
+			}
 			if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
 				err = unix.Renameat(dir, temporary, dir, base)
 			}

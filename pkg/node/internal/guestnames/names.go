@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -119,7 +121,7 @@ func (w Writer) Write(dir string, c cluster.Container) error {
 	if _, err := root.Readlink("etc/resolv.conf"); err == nil && c.Spec.Net.UsesDHCP() && len(n.Nameserver)+len(n.Search) == 0 {
 		delete(files, "etc/resolv.conf") // it leads to the names of the lease
 	}
-	return writeNameFiles(root, c.IDBase, n, files)
+	return writeNameFiles(root, c.IDBase, n, files, false)
 }
 
 // Update changes the lines of those files whose parameters have changed. before counts for a root without a [namesFile].
@@ -166,30 +168,35 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 	if len(files) == 0 && !changed {
 		return nil
 	}
-	return writeNameFiles(root, c.IDBase, n, files)
+	return writeNameFiles(root, c.IDBase, n, files, true)
 }
 
-func writeNameFiles(root *os.Root, owner uint32, n names, files map[string]string) error {
+// writeNameFiles writes all files before it replaces any: [namesFile] must stay true on a full disk. inherit: see [guestfs.Inherit].
+func writeNameFiles(root *os.Root, owner uint32, n names, files map[string]string, inherit bool) error {
 	if err := makeRooted(root, "etc", owner); err != nil {
 		return fmt.Errorf("write names: %w", err)
 	}
-	for name, text := range files {
-		if err := replaceRooted(root, name, text, owner); err != nil {
+	order := slices.Sorted(maps.Keys(files))
+	record := func(name string, v any) {
+		raw, _ := json.Marshal(v) // strings only
+		files[name], order = string(raw)+"\n", append(order, name)
+	}
+	if record(namesFile, n); n.NetworkServers != nil {
+		record(networksFile, n.ofNetworks)
+	}
+	for _, name := range order {
+		defer root.Remove(name + temporary)
+		if err := writeTemporary(root, name, files[name], owner, inherit); err != nil {
 			return fmt.Errorf("write /%s: %w", name, err)
 		}
 	}
-	store := func(name string, v any) error {
-		raw, err := json.Marshal(v)
-		if err != nil {
-			return err
+	for _, name := range order {
+		if err := root.Rename(name+temporary, name); err != nil {
+			return fmt.Errorf("write /%s: %w", name, err)
 		}
-		return replaceRooted(root, name, string(raw)+"\n", owner)
-	}
-	if err := store(namesFile, n); err != nil {
-		return err
 	}
 	if n.NetworkServers != nil {
-		return store(networksFile, n.ofNetworks)
+		return nil
 	}
 	if err := root.Remove(networksFile); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -297,16 +304,6 @@ func readRooted(root *os.Root, name string) (string, error) {
 	return string(text), err
 }
 
-// replaceRooted is writeRooted for a file that a running guest may be reading.
-func replaceRooted(root *os.Root, name, text string, owner uint32) error {
-	temporary := name + ".vzcluster-new"
-	if err := writeRooted(root, temporary, text, owner); err != nil {
-		_ = root.Remove(temporary)
-		return err
-	}
-	return root.Rename(temporary, name)
-}
-
 // SetHostname changes the host name of the running container with process pid.
 func SetHostname(pid int, name string) error {
 	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/uts", pid))
@@ -349,17 +346,28 @@ func makeRooted(root *os.Root, name string, owner uint32) error {
 	return root.Lchown(name, int(owner), int(owner))
 }
 
-func writeRooted(root *os.Root, name, text string, owner uint32) error {
-	if err := root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+// temporary ends the name of a file until it is whole: a running guest may be reading.
+const temporary = ".vzcluster-new"
+
+func writeTemporary(root *os.Root, name, text string, owner uint32, inherit bool) error {
+	if err := root.Remove(name + temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := root.OpenFile(name+temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	if _, err := f.WriteString(text); err != nil {
 		return err
+	}
+	if fi, err := root.Lstat(name); inherit && err == nil && fi.Mode().IsRegular() {
+		old, err := root.OpenFile(name, unix.O_PATH, 0)
+		if err != nil {
+			return err
+		}
+		defer old.Close()
+		return errors.Join(guestfs.Inherit(int(f.Fd()), int(old.Fd())), f.Close())
 	}
 	if err := f.Chmod(0o644); err != nil { // past the umask
 		return err

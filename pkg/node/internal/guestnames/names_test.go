@@ -134,3 +134,23 @@ func TestLongLists(t *testing.T) {
 		t.Error("the guest's own words are gone")
 	}
 }
+
+func TestUpdateKeepsOwnersAndIsWhole(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("the files belong to the container's root")
+	}
+	w, root := Writer{}, t.TempDir()
+	one, two := cluster.Container{Spec: cluster.Spec{Hostname: "one"}}, cluster.Container{Spec: cluster.Spec{Hostname: "two"}}
+	file, obstacle := root+"/etc/hostname", root+"/"+namesFile+".vzcluster-new"
+	if err := errors.Join(w.Write(root, one), os.Chown(file, 7, 8), os.Chmod(file, 0o664), os.MkdirAll(obstacle+"/x", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	err := w.Update(root, one, two)
+	if text, _ := os.ReadFile(file); err == nil || string(text) != "one\n" {
+		t.Errorf("without its record the file has %q: %v", text, err)
+	}
+	var st unix.Stat_t
+	if err := errors.Join(os.RemoveAll(obstacle), w.Update(root, one, two), unix.Stat(file, &st)); err != nil || st.Uid != 7 || st.Gid != 8 || st.Mode&0o777 != 0o664 {
+		t.Errorf("%d:%d, %o, %v", st.Uid, st.Gid, st.Mode, err)
+	}
+}

@@ -65,7 +65,7 @@ type udhcpc struct{ passive }
 func (udhcpc) scripts(f *files) []string {
 	all := []string{"/etc/udhcpc/default.script", "/usr/share/udhcpc/default.script", "/etc/udhcpc.script"}
 	for _, name := range f.Glob("/etc/inittab", "/etc/rc.local", "/etc/init.d/*", "/etc/local.d/*", "/etc/sv/*dhcp*/run", "/etc/systemd/system/*dhcp*.service") {
-		for line := range strings.Lines(f.Read(name)) {
+		for line := range strings.Lines(f.Peek(name)) {
 			_, arguments, found := strings.Cut(line, "udhcpc ")
 			if !found {
 				continue
@@ -82,6 +82,9 @@ func (udhcpc) scripts(f *files) []string {
 func (m udhcpc) configure(f *files, p Plan) (err error) {
 	code := scriptGuard(p, `grep -qs udhcpc /proc/$PPID/cmdline && kill $PPID; exit 0`, []string{"dns"}, []string{"search", "domain"})
 	for _, name := range m.scripts(f) {
+		if f.Peek(name) == "" { // it may be a large program
+			continue
+		}
 		err = errors.Join(err, f.edit(name, func(text string) string {
 			first, rest, ok := strings.Cut(text, "\n")
 			if !ok || !strings.HasPrefix(first, "#!") || !strings.Contains(first, "sh") {

@@ -22,13 +22,12 @@ func (f *files) edit(name string, change func(original string) string) error {
 			name = path.Join(path.Dir(name), target)
 		}
 	}
-	info := f.Stat(name)
 	old, ok := f.Load(name)
-	if !ok || info == nil {
+	if !ok {
 		return nil
 	}
 	if text := change(original(old)); text != old {
-		return f.Replace(name, text, info.Mode().Perm())
+		return f.Rewrite(name, text)
 	}
 	return nil
 }

@@ -1,12 +1,15 @@
 package guestnet
 
 import (
+	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 var fixedPlan = Plan{
@@ -163,6 +166,39 @@ func TestEveryWordOfASourceIsFollowed(t *testing.T) {
 	for name, want := range map[string]bool{"a": true, "b": true, "c": false} {
 		if edited := r.read("/etc/network/"+name) != stanza; edited != want {
 			t.Errorf("%s is edited: %v", name, edited)
+		}
+	}
+}
+
+func TestLargeFileIsNotTakenForAMissingOne(t *testing.T) {
+	large := strings.Repeat("#\n", 1<<20)
+	r := newRoot(t, map[string]string{resolverConf: large})
+	if _, err := Configure(string(r), me, fixedPlan); err == nil || r.read(resolverConf) != large {
+		t.Errorf("%v, and %d bytes are left", err, len(r.read(resolverConf)))
+	}
+	newRoot(t, map[string]string{"/etc/init.d/program": large, "/etc/udhcpc.script": large}).configure(t, fixedPlan)
+}
+
+func TestEditKeepsOwnerAndAttributes(t *testing.T) {
+	if me != 0 {
+		t.Skip("it needs root")
+	}
+	const owner = 100000
+	own := map[string]string{"/etc/dhcpcd.conf": "hostname\n", resolverConf: "options rotate\n"}
+	r := newRoot(t, own)
+	check(t, errors.Join(os.Chown(string(r), owner, owner), os.Chown(string(r)+"/etc", owner, owner)))
+	for name := range own {
+		name = string(r) + name
+		check(t, errors.Join(os.Chown(name, owner+7, owner+108), os.Chmod(name, 0o660), unix.Setxattr(name, "user.a", []byte("b"), 0)))
+	}
+	_, err := Configure(string(r), owner, fixedPlan)
+	check(t, err)
+	for name, text := range own {
+		var st unix.Stat_t
+		_, err := unix.Getxattr(string(r)+name, "user.a", nil)
+		err = errors.Join(err, unix.Stat(string(r)+name, &st))
+		if got := r.read(name); err != nil || got == text || !strings.HasSuffix(got, text) || st.Uid != owner+7 || st.Gid != owner+108 || st.Mode&0o777 != 0o660 {
+			t.Errorf("%s has %d:%d, %o, %v: %q", name, st.Uid, st.Gid, st.Mode, err, got)
 		}
 	}
 }

@@ -28,8 +28,8 @@ var cloudRunlevels = map[string]string{"cloud-init-local": "boot", "cloud-init":
 func Adopt(dir string, owner uint32, hostname string) error {
 	return within(dir, owner, func(f *files) (err error) {
 		for _, name := range f.Glob(namedFiles...) {
-			if text, info := f.Read(name), f.Stat(name); info != nil && f.Link(name) == "" && strings.Contains(text, namePlaceholder) {
-				err = errors.Join(err, f.Replace(name, strings.ReplaceAll(text, namePlaceholder, hostname), info.Mode().Perm()))
+			if text := f.Peek(name); f.Link(name) == "" && strings.Contains(text, namePlaceholder) {
+				err = errors.Join(err, f.Rewrite(name, strings.ReplaceAll(text, namePlaceholder, hostname)))
 			}
 		}
 		if f.Exists(cloudSwitch) && hasProgram(f, "cloud-init") {

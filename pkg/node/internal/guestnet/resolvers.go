@@ -102,7 +102,7 @@ func (resolverFile) configure(f *files, p Plan) error {
 	} else if head == "" {
 		return nil
 	}
-	return f.Replace(resolverConf, head+text, 0o644)
+	return f.Rewrite(resolverConf, head+text)
 }
 
 // resolverOf reads resolv.conf(5).

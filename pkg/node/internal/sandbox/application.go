@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -44,12 +43,8 @@ func (app) attach(_ context.Context, b *Box) error {
 	if b.app == nil {
 		return nil
 	}
-	makeDir := func(root *guestfs.Root) error { return root.MkdirAll(b.app.Dir) }
-	err := guestfs.Within(b.rootInside(), b.IDBase, makeDir)
-	if errors.Is(err, os.ErrPermission) { // its parent may be the user's own
-		err = guestfs.Within(b.rootInside(), b.IDBase+uint32(b.app.UID), makeDir)
-	}
-	if err != nil {
+	makeDir := func(root *guestfs.Root) error { return root.MkdirAllFor(b.app.Dir, b.app.UID, b.app.GID) }
+	if err := guestfs.Within(b.rootInside(), b.IDBase, makeDir); err != nil {
 		return fmt.Errorf("make its working directory, %.200q: %w", b.app.Dir, err)
 	}
 	return nil

@@ -37,7 +37,7 @@ func (r initSystem) setUp(_ context.Context, b *Box) error {
 		b.needs, err = b.kind.Examine(root, args)
 		return err
 	})
-	if errors.Is(err, guestfs.ErrTooMuch) { // only a running guest can mend that
+	if errors.Is(err, guestfs.ErrTooMuch) || errors.Is(err, guestfs.ErrUnread) { // only a running guest can mend that
 		b.warn("its init system was not examined: " + err.Error())
 		return nil
 	}
