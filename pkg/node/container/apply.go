@@ -48,6 +48,9 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		if b, err = r.boxes.RunningBox(c); err != nil {
 			return err
 		}
+		if err := b.BeginChange(before.Spec); err != nil {
+			return err
+		}
 		refused = b.SetLimits()
 	}
 	if rec.Refused = nil; refused != nil {
@@ -81,6 +84,8 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 	}
 	if failure = errors.Join(failure, r.update(ctx, before.Spec, c, b)); failure == nil {
 		rec.SpecGen, rec.Spec = c.SpecGen, c
+	} else if refused == nil && c.DiskBefore == nil && c.AttachmentsBefore == nil {
+		rec.Refused = new(c.Spec)
 	}
 	failure = errors.Join(refused, failure)
 	if err := r.copies.Record(ctx, rec); err != nil {

@@ -83,3 +83,47 @@ func TestMountPointsAreMadeWithTheGuestsRights(t *testing.T) {
 		t.Errorf("a new directory has %s", got)
 	}
 }
+
+func TestRootOverridesItsUsersPermissions(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	c.Spec.Application, c.Spec.Command = true, []string{"sleep", "1000"}
+	h.started(c)
+	h.sh(c.CTID, `echo '{"env":["A=image"]}' >/etc/vzcluster-image.json; busybox mkdir -p /srv /own /t; rm /.vzcluster-init
+		mount -t tmpfs none /t; busybox mkdir /t/u; busybox chmod 700 /srv /t/u /etc/vzcluster-image.json; busybox chmod 555 /
+		busybox chown 33:33 /srv /t/u /etc/vzcluster-image.json; busybox chown 7:7 /own`)
+	if got := h.sh(c.CTID, "echo $A"); got != "image" {
+		t.Errorf("exec has %q", got)
+	}
+	c.SpecGen, c.AttachmentsBefore = 2, &cluster.Attachments{}
+	c.Spec.Volumes = []cluster.Volume{{Name: "v", MountPoint: "/t/u/v", Bytes: 16 << 20}}
+	h.must(h.r.Apply(t.Context(), c))
+	c.AttachmentsBefore = nil
+	for _, s := range [][3]string{{"0", "/srv/new", "0:0"}, {"7:8", "/own/new/dir", "7:8"}} {
+		c.Spec.User, c.Spec.WorkDir = s[0], s[1]
+		h.rebooted(&c)
+		if got := h.sh(c.CTID, "stat -c %u:%g "+s[1]); got != s[2] {
+			t.Errorf("%s belongs to %s", s[1], got)
+		}
+	}
+}
+
+func (h *host) rebooted(c *cluster.Container) {
+	h.t.Helper()
+	c.RunGen, c.Force = c.RunGen+1, true
+	h.must(h.r.Stop(h.t.Context(), *c))
+	c.RunGen++
+	h.must(h.r.Start(h.t.Context(), *c))
+}
+
+func TestStartWarnsOfFilesThatItCannotRead(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.must(os.WriteFile(h.withBind(&c)+"/secret", []byte("x"), 0o600))
+	h.started(c)
+	h.sh(c.CTID, `busybox mkdir -p /var/lib/cloud/seed/nocloud; busybox ln -s /b/secret /var/lib/cloud/seed/nocloud/meta-data; busybox ln -s /b/secret /etc/dhcpcd.conf`)
+	h.rebooted(&c)
+	if got := h.copyOf(c.CTID).Warning.Text; !strings.Contains(got, "/b/secret") || !strings.Contains(got, "meta-data") {
+		t.Errorf("the start warns of %q", got)
+	}
+}

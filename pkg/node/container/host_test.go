@@ -84,3 +84,58 @@ func TestRefusedLimitHoldsNothingElseBack(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+func TestChangeAfterOneThatFailed(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	first := c.Spec
+	inForce := func() string {
+		return h.sh("101", "hostname; cat /etc/hostname /etc/resolvconf.conf; grep Cpus_allowed_list /proc/1/status")
+	}
+	blocked := func() bool {
+		found, err := h.r.Blockers(t.Context(), "101")
+		h.must(err)
+		return strings.Contains(fmt.Sprint(found), "not wholly applied")
+	}
+	h.sh("101", ": >/etc/resolvconf.conf; rm /etc/resolv.conf; echo >/etc/resolv.conf; busybox mkdir -p /etc/resolvconf/resolv.conf.d; cd /etc/resolvconf/resolv.conf.d; : >head; busybox mkdir .head.vzcluster-new")
+	want := inForce()
+	c.Spec.Hostname, c.Spec.CPUMask, c.Spec.Net.Nameserver, c.SpecGen = "two", "0", []string{"192.0.2.53"}, 2
+	if err := h.r.Apply(t.Context(), c); err == nil {
+		t.Fatal("the change has not failed")
+	}
+	if !blocked() {
+		t.Error("it could be dumped")
+	}
+	h.restart()
+	h.sh("101", "rm -r /etc/resolvconf")
+	c.Spec, c.SpecGen = first, 3
+	h.must(h.r.Apply(t.Context(), c))
+	if got := inForce(); got != want || blocked() {
+		t.Errorf("it has\n%s\nwant\n%s", got, want)
+	}
+
+	h.sh("101", "hostname own")
+	c.Spec.NumProc, c.SpecGen = 77, 4
+	h.must(h.r.Apply(t.Context(), c))
+	if got := h.sh("101", "hostname"); got != "own" {
+		t.Errorf("another change has made the guest's own name %s", got)
+	}
+}
+
+// The record has the new parameters before the disk is changed.
+func TestChangeThatCameWithARefusedDisk(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	c.DiskBefore = new(c.Spec.Disk())
+	c.Spec.Hostname, c.Spec.Layout, c.SpecGen = "two", cluster.LayoutImage, 2
+	if err := h.r.Apply(t.Context(), c); err == nil {
+		t.Fatal("the change has not failed")
+	}
+	c.Spec, c.DiskBefore, c.SpecGen = c.Spec.WithDisk(*c.DiskBefore), nil, 3
+	h.must(h.r.Apply(t.Context(), c))
+	if got := h.sh("101", "hostname"); got != "two" {
+		t.Errorf("its name is %s", got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,6 +44,14 @@ func CPUs(d cgstat.Dirs, list string) error {
 	return nil
 }
 
+// HasCPUs tells whether a cgroup has a list of CPUs of its own.
+func HasCPUs(d cgstat.Dirs) bool {
+	if dir, v1 := d["cpuset"]; v1 {
+		return read(dir, "cpuset.cpus") != read(filepath.Dir(dir), "cpuset.cpus")
+	}
+	return read(d[""], "cpuset.cpus") != ""
+}
+
 // Numbers returns MAJOR:MINOR of disks, which are directories in /sys.
 func Numbers(disks []string) (numbers []string) {
 	for _, dir := range disks {
@@ -76,6 +85,13 @@ func Throttle(d cgstat.Dirs, devices []string, bytes, ops uint64) (err error) {
 	return nil
 }
 
+// HasThrottle tells whether a cgroup limits I/O on any device.
+func HasThrottle(d cgstat.Dirs) bool {
+	return read(d[""], "io.max") != "" || slices.ContainsFunc([]string{"read_bps", "write_bps", "read_iops", "write_iops"}, func(file string) bool {
+		return read(d["blkio"], "blkio.throttle."+file+"_device") != ""
+	})
+}
+
 func orMax(n uint64) string {
 	if n == 0 {
 		return "max"
@@ -89,7 +105,7 @@ var weights = [cluster.MaxIOPrio + 1]int{10, 20, 40, 70, 100, 200, 400, 800}
 // Priority sets the weight for each I/O controller that the kernel has; nil is the default.
 func Priority(d cgstat.Dirs, prio *int) (err error) {
 	weight := weights[min(max(*cmp.Or(prio, new(cluster.DefaultIOPrio)), 0), cluster.MaxIOPrio)]
-	for _, f := range [][2]string{{d["blkio"], "blkio.bfq.weight"}, {d[""], "io.bfq.weight"}, {d[""], "io.weight"}} {
+	for _, f := range weightFiles(d) {
 		if exists(f[0], f[1]) {
 			err = errors.Join(err, cgroups.WriteFile(f[0], f[1], strconv.Itoa(weight)))
 		}
@@ -98,6 +114,18 @@ func Priority(d cgstat.Dirs, prio *int) (err error) {
 		return fmt.Errorf("ioprio: %w", err)
 	}
 	return nil
+}
+
+// HasPriority tells whether a cgroup has another weight than the default.
+func HasPriority(d cgstat.Dirs) bool {
+	return slices.ContainsFunc(weightFiles(d), func(f [2]string) bool {
+		weight, _, _ := strings.Cut(strings.TrimPrefix(read(f[0], f[1]), "default "), "\n")
+		return weight != "" && weight != strconv.Itoa(weights[cluster.DefaultIOPrio])
+	})
+}
+
+func weightFiles(d cgstat.Dirs) [][2]string {
+	return [][2]string{{d["blkio"], "blkio.bfq.weight"}, {d[""], "io.bfq.weight"}, {d[""], "io.weight"}}
 }
 
 // Weighs tells whether weights have an effect on a disk, or on one below it: it needs the BFQ scheduler or the cost controller.

@@ -127,19 +127,25 @@ func CPUUse(ctx context.Context, m cgroups.Manager) (int64, error) {
 // Throttled tells whether a spec limits I/O.
 func Throttled(s cluster.Spec) bool { return s.IOLimit > 0 || s.IOPSLimit > 0 }
 
-// SetHostLimits sets the limits that name this host's CPUs and disks. old is the spec that the cgroup has; a limit that neither has
-// stays unset. disks are those of the container's volumes, as MAJOR:MINOR.
-func SetHostLimits(dirs cgstat.Dirs, s, old cluster.Spec, disks func() []string) (err error) {
-	if s.CPUMask != "" || old.CPUMask != "" {
+// SetHostLimits sets the limits that name this host's CPUs and disks. One that neither s nor the cgroup has stays unset. disks are those of
+// the container's volumes, as MAJOR:MINOR.
+func SetHostLimits(dirs cgstat.Dirs, s cluster.Spec, disks func() []string) (err error) {
+	if s.CPUMask != "" || cglimit.HasCPUs(dirs) {
 		err = cglimit.CPUs(dirs, s.CPUMask)
 	}
-	if s.IOPrio != nil || old.IOPrio != nil {
+	if s.IOPrio != nil || cglimit.HasPriority(dirs) {
 		err = errors.Join(err, cglimit.Priority(dirs, s.IOPrio))
 	}
-	if Throttled(s) || Throttled(old) {
-		err = errors.Join(err, cglimit.Throttle(dirs, disks(), s.IOLimit, s.IOPSLimit))
-	} else if _, v1 := dirs["blkio"]; v1 { // it counts I/O only on a device that has had a rule
+	return errors.Join(err, SetIOLimits(dirs, s, disks))
+}
+
+// SetIOLimits is the part of [SetHostLimits] that throttles.
+func SetIOLimits(dirs cgstat.Dirs, s cluster.Spec, disks func() []string) error {
+	if Throttled(s) || cglimit.HasThrottle(dirs) {
+		return cglimit.Throttle(dirs, disks(), s.IOLimit, s.IOPSLimit)
+	}
+	if _, v1 := dirs["blkio"]; v1 { // it counts I/O only on a device that has had a rule
 		_ = cglimit.Throttle(dirs, disks(), 0, 0) // a disk that takes none is no reason not to run
 	}
-	return err
+	return nil
 }

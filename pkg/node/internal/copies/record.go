@@ -24,7 +24,8 @@ type Record struct {
 	RunGen  uint64            `json:"run_gen"`
 	SpecGen uint64            `json:"spec_gen"`
 	Spec    cluster.Container `json:"container"` // as last ordered
-	// Refused are the parameters of the last change if the running container did not fit their memory limit. Spec then has the former one.
+	// Refused are the parameters of the last change if it has failed and the masters keep it. Spec then has the former ones; or, if all that
+	// failed is that the running container did not fit, only the former memory limit.
 	Refused *cluster.Spec `json:"refused,omitempty"`
 	// Omitted says what its files did not get when it was made here. The masters keep that.
 	Omitted string `json:"omitted,omitempty"`

@@ -2,17 +2,15 @@ package sandbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
-	"reflect"
 	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnet"
 )
@@ -36,20 +34,26 @@ func (r guestConfig) attach(_ context.Context, b *Box) error {
 	}
 	if _, err := guestnet.Configure(b.rootInside(), b.IDBase, r.plan(b)); err != nil { // a full disk must not keep it from starting
 		r.log.Warn("the guest's network managers may take its addresses away", "ctid", b.CTID, "err", err)
-		if errors.Is(err, guestfs.ErrTooMuch) {
-			b.warn("its network managers may take its addresses away: " + err.Error())
-		}
+		b.warn("its network managers may take its addresses away: " + err.Error())
 	}
 	if err := guestnet.Seed(b.rootInside(), b.IDBase, guestnames.Hostname(b.Container), b.Spec.UserData); err != nil {
-		return fmt.Errorf("--user-data: %w", err)
+		if b.Spec.UserData != "" {
+			return fmt.Errorf("--user-data: %w", err)
+		}
+		b.warn("its cloud-init may still find earlier user data: " + err.Error())
 	}
 	return nil
 }
 
 func (r guestConfig) update(ctx context.Context, b *Box, old cluster.Container) error {
-	if reflect.DeepEqual(old.Spec.Net, b.Spec.Net) {
-		return nil
-	}
+	return managers.update(b, old, func() error { return r.reconfigure(ctx, b) })
+}
+
+func (guestConfig) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
+	return managers.blockers(b)
+}
+
+func (r guestConfig) reconfigure(ctx context.Context, b *Box) error {
 	reloads, err := guestnet.Configure(b.rootInside(), b.IDBase, r.plan(b))
 	if err != nil || reloads == nil {
 		return err

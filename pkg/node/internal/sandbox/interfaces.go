@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 )
 
@@ -26,12 +27,14 @@ func (r interfaces) update(ctx context.Context, b *Box, old cluster.Container) e
 	if err := r.net.Update(ctx, old, b.Container, b.Init); err != nil {
 		return err
 	}
-	if name := guestnames.Hostname(b.Container); name != guestnames.Hostname(old) {
-		if err := guestnames.SetHostname(b.Init, name); err != nil {
-			return err
-		}
+	if err := hostName.update(b, old, func() error { return guestnames.SetHostname(b.Init, guestnames.Hostname(b.Container)) }); err != nil {
+		return err
 	}
 	return r.names.Update(r.MountPoint(b.CTID), old, b.Container)
+}
+
+func (interfaces) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
+	return hostName.blockers(b)
 }
 
 func (r interfaces) tearDown(ctid string) error { return r.net.Detach(ctid) }

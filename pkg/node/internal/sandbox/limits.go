@@ -26,7 +26,7 @@ func (limits) setUp(_ context.Context, b *Box) error {
 			return fmt.Errorf("set limits of %s: %w", b.CTID, err)
 		}
 	}
-	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, cluster.Spec{}, b.disks)
+	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, b.disks)
 }
 
 func (b *Box) disks() []string {
@@ -53,8 +53,8 @@ func (b *Box) SetLimits() error {
 }
 
 // update sets the limits that name CPUs and disks, also those of new volumes. For the others see [Box.SetLimits].
-func (limits) update(_ context.Context, b *Box, old cluster.Container) error {
-	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, old.Spec, b.disks)
+func (limits) update(_ context.Context, b *Box, _ cluster.Container) error {
+	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), b.Spec, b.disks)
 }
 
 // blockers finds a lower memory limit that was refused. A restore is under that limit, and what fits now may not fit at the freeze.
@@ -84,5 +84,5 @@ func (b *Box) LimitIO(on bool) error {
 	if on {
 		s.IOLimit, s.IOPSLimit = b.Spec.IOLimit, b.Spec.IOPSLimit
 	}
-	return cgroup.SetHostLimits(b.Cgroups.GetPaths(), s, cluster.Spec{IOLimit: b.Spec.IOLimit, IOPSLimit: b.Spec.IOPSLimit}, b.disks)
+	return cgroup.SetIOLimits(b.Cgroups.GetPaths(), s, b.disks)
 }

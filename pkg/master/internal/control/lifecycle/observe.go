@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -209,8 +210,11 @@ func fenced(c *cluster.Container) {
 	c.Epoch++
 }
 
-// observeError notes why the last order failed.
+// observeError notes why the last order failed. The reason of a change that stays stored lasts until a later one is applied.
 func observeError(c *cluster.Container, cp session.CopyReport) {
+	if strings.HasPrefix(c.Reason, "apply: ") && cp.SpecGen >= c.SpecGen && !cp.ChangeFailed() {
+		record.Explain(c, "", "")
+	}
 	if cp.Error == "" || cp.ErrorGen == 0 {
 		return
 	}

@@ -111,3 +111,19 @@ func TestFailedCreationEndsItsStart(t *testing.T) {
 		t.Errorf("it is %s, and is to be %s", c.State, c.Want)
 	}
 }
+
+func TestReasonOfAFailedChangeEndsWithTheNext(t *testing.T) {
+	c := cluster.Container{State: cluster.ContainerRunning, Want: cluster.WantRunning, RunGen: 1, SpecGen: 2}
+	cp := session.CopyReport{RunGen: 1, SpecGen: 1, ErrorGen: 2}
+	cp.State, cp.Error = cluster.CopyRunning, "apply: no"
+	observeCopy(&c, cp, time.Now())
+	c.SpecGen++
+	cp.Error, cp.ErrorGen = "", 0 // a new agent
+	if observeCopy(&c, cp, time.Now()); c.Reason == "" {
+		t.Error("no reason before the next change is applied")
+	}
+	cp.SpecGen = c.SpecGen
+	if observeCopy(&c, cp, time.Now()); c.Reason != "" {
+		t.Errorf("the reason is still %q", c.Reason)
+	}
+}
