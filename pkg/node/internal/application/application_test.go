@@ -62,3 +62,21 @@ func TestTemplateAndRootAgree(t *testing.T) {
 		t.Errorf("with a damaged configuration: %v", err)
 	}
 }
+
+func TestTemplateThatIsNotFoundOut(t *testing.T) {
+	for name, script := range map[string]string{
+		"long links":     `for i in 0 1 2 3; do ln -s l$((i+1))$(printf '/a%.0s' $(seq 2000)) l$i; done`,
+		"large accounts": `mkdir etc; truncate -s 2M etc/passwd`,
+	} {
+		dir := t.TempDir()
+		pack := exec.Command("sh", "-ec", "mkdir root; cd root; "+script+"; tar cf ../template.tar .")
+		pack.Dir = dir
+		if out, err := pack.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		c := cluster.Container{Spec: cluster.Spec{Command: []string{"/l0/x"}}}
+		if refusal, err := CheckTemplate(t.Context(), c, dir+"/template.tar"); refusal != nil || err == nil {
+			t.Errorf("%s: %v, %v", name, refusal, err)
+		}
+	}
+}

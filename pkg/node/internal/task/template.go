@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"path/filepath"
 
-	securejoin "github.com/cyphar/filepath-securejoin"
-
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/application"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnet"
@@ -69,8 +68,15 @@ func (r *Runner) SeedVolumes(ctx context.Context, c cluster.Container, root stri
 		if !c.Spec.Application || v.MountPoint == "" {
 			continue
 		}
-		from, err := securejoin.SecureJoin(root, v.MountPoint) // nothing runs in it yet
-		if err != nil || !sys.IsDir(from) {
+		var dir string
+		if err := guestfs.Within(root, 0, func(files *guestfs.Root) error {
+			dir = files.Resolve(v.MountPoint)
+			return nil
+		}); err != nil {
+			return v.Named(err)
+		}
+		from := root + dir // nothing runs in it yet
+		if dir == "" || !sys.IsDir(from) {
 			continue
 		}
 		to, err := v.Mount(ctx)
