@@ -89,9 +89,10 @@ func Supersede(tx *store.Tx, action string, by auth.Caller, now time.Time, ctids
 }
 
 // Repeat queues the items of a failed batch again. Their keys keep an order that was accepted from being carried out twice. A recovery is
-// not repeated: its plan is out of date.
+// not repeated: its plan is out of date. Nor is the batch of a higher role, whose keys the caller would get.
 func Repeat(tx *store.Tx, id string, by auth.Caller, now time.Time) {
-	if b, _ := tx.Batches().Get(id); !b.State.Open() && b.Reason == "" && b.Action != cluster.BatchRecover && batch.Shift(&b, cluster.JobFailed, cluster.JobQueued) {
+	if b, _ := tx.Batches().Get(id); !b.State.Open() && b.Reason == "" && b.Action != cluster.BatchRecover && by.Role.Includes(b.Role) &&
+		batch.Shift(&b, cluster.JobFailed, cluster.JobQueued) {
 		b.User, b.Role, b.Sequence, b.Changed = by.Name, by.Role, tx.Next(sequenceCounter), now // it is the latest command
 		tx.Batches().Put(b)
 	}
