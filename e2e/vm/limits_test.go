@@ -40,7 +40,7 @@ func shrinkMemory(t *testing.T, g *guest) {
 	refused(t, "cannot be reclaimed", g.lab.ctl, "set", g.ctid, "--ram=20M")
 	equal(t, "recorded limit", g.record(t).Spec.Resources.MemoryBytes, 48<<20)
 
-	g.do(t, "set", "--ram=20M", "--swap=64M") // only the node knows that it has no swap
+	refused(t, "cannot be reclaimed", g.lab.ctl, "set", g.ctid, "--ram=20M", "--swap=64M") // only the node knows that it has no swap
 	eventually(t, "the node refuses", func() bool { return strings.Contains(g.record(t).Reason, "cannot be reclaimed") })
 	equal(t, "memory.max", g.cgroupFile(t, "memory.max"), "50331648")
 	equal(t, "OOM kills", g.cgroupCount(t, "memory.events", "oom_kill"), kills)

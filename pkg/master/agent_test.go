@@ -321,6 +321,10 @@ func (a *agent) assign(as *vzpb.Assignment) {
 		cp.Error, cp.ErrorGen = "apply: no such directory", c.SpecGen
 		return
 	}
+	if a.stuck["shrink"] && cp.SpecGen < c.SpecGen {
+		cp.Error, cp.ErrorGen = "apply: its memory cannot be reclaimed", c.SpecGen
+		return
+	}
 	cp.Epoch, cp.SpecGen = as.Epoch, c.SpecGen
 	if c.RunGen > cp.RunGen && !a.slow {
 		cp.RunGen, cp.State, cp.Fenced, cp.Torn = c.RunGen, string(c.Want), false, false

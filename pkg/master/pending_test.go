@@ -61,6 +61,22 @@ func TestUnconfirmedChangeWarns(t *testing.T) {
 	})
 }
 
+func TestRefusedMemoryLimitFails(t *testing.T) {
+	withClient(t, 1, []string{"n1"}, func(w *world, c vzpb.ClusterClient) {
+		a := w.agents["n1"]
+		a.do(func() { a.info.Net.Networks = []string{cluster.DefaultNetwork} })
+		w.running(c, "web", "n1")
+		for _, refuses := range []bool{true, true, false} { // the second changes nothing, and tries again
+			a.do(func() { a.stuck["shrink"] = refuses })
+			_, err := c.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: "web", Fields: []string{cluster.FieldMemory},
+				SpecJson: []byte(`{"resources":{"memory_bytes":67108864}}`)})
+			if (err != nil) != refuses || refuses && !strings.Contains(err.Error(), "cannot be reclaimed") {
+				w.t.Errorf("the node refuses: %t, set: %v", refuses, err)
+			}
+		}
+	})
+}
+
 // A plan says which of its live moves rest on no check.
 func TestPlanNamesUncheckedContainers(t *testing.T) {
 	withClient(t, 1, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {

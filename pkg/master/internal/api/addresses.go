@@ -114,14 +114,18 @@ func (s *Server) probeChange(ctx context.Context, from cluster.Spec, r *vzpb.Set
 	return c, s.probeAddresses(ctx, r.OpKey, spec.Net, 1, c.Node)
 }
 
-// awaitGuestChange waits until a container's node has applied a change of its network parameters or host name, so that the caller's
-// next command finds them in force, or has found that the guest can read its new user data. The change is stored whatever happens here.
+// awaitGuestChange waits until a container's node has applied a change of its network parameters, host name or memory limits, so that the
+// caller's next command finds them in force, or has found that the guest can read its new user data. The change is stored whatever happens here.
 // It warns if the node has not answered.
 func (s *Server) awaitGuestChange(ctx context.Context, before cluster.Container, st *store.State, fields []string) (warnings []string, failure error) {
 	c, ok := st.Containers().Get(before.CTID)
 	awaited := func(p cluster.Param) bool {
-		return (p.By == cluster.ByCloudInit || p.By == cluster.ByNetwork && c.State == cluster.ContainerRunning) &&
-			(p.Differs(&c.Spec, &before.Spec) || p.By == cluster.ByNetwork && slices.Contains(fields, p.Field)) // it may repeat one that has failed
+		// The node may refuse a limit of memory. It then also refuses a change of files, for which the client waits.
+		memory := slices.Contains([]string{cluster.FieldMemory, cluster.FieldUnlimitedMemory, cluster.FieldSwap}, p.Field) &&
+			c.DiskBefore == nil && c.AttachmentsBefore == nil
+		live := (p.By == cluster.ByNetwork || memory) && c.State == cluster.ContainerRunning
+		return (live || p.By == cluster.ByCloudInit) && p.Differs(&c.Spec, &before.Spec) ||
+			live && slices.Contains(fields, p.Field) // it may repeat one that has failed
 	}
 	if !ok || !slices.ContainsFunc(cluster.Params(), awaited) {
 		return nil, nil
