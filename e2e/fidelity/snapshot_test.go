@@ -28,3 +28,15 @@ func TestSnapshotFromBeforeAChange(t *testing.T) {
 		t.Errorf("without memory its name is %s", got)
 	}
 }
+
+// What comes into force at the next start does not at a restore, also not for the processes of exec.
+func TestPendingParametersStayPending(t *testing.T) {
+	g := newGuest(t)
+	const look = "grep CapBnd /proc/self/status"
+	want := g.sh(look)
+	g.must("set", g.name, "--nesting", "yes")
+	g.migrate("--mode", "stopcopy")
+	if got := g.sh(look); got != want {
+		t.Errorf("exec has %s, and had %s", got, want)
+	}
+}

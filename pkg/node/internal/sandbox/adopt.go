@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
 
@@ -34,7 +35,14 @@ func (b *Box) adopt() error {
 	if err != nil {
 		return err
 	}
-	c := *b.config()
+	status, err := proc.Read(pid, "status")
+	if err != nil {
+		return err
+	}
+	// What the spec has for the next start is not for exec either. No container with full sandboxing is restored.
+	started := *b
+	started.Spec.Nesting, started.Spec.FullSandbox = b.Spec.Nesting && startedNesting(status), false
+	c := *started.config()
 	if markSystemd.isSet(b.DeviceDir()) { // what exec starts must see of pidfds what systemd sees
 		got, _ := guest.RunningPidfds(pid, b.IDBase)
 		limitPidfds(c.Seccomp, got)

@@ -46,10 +46,12 @@ func (nesting) attach(_ context.Context, b *Box) error {
 	return guest.Tmpfiles(b.Init, int(b.IDBase), "vzcluster-nesting", line+"\n")
 }
 
-// blockers tells by init's capabilities how the container was started, whatever the spec says by now.
+// startedNesting tells by the status of an unprivileged container's init how it was started, whatever the spec says by now.
+func startedNesting(status string) bool { return proc.Mask(status, "CapBnd")&(1<<unix.CAP_MKNOD) != 0 }
+
 func (nesting) blockers(_ *Box, g *carry.Guest) ([]cluster.Blocker, error) {
 	all, err := g.Processes()
-	if err != nil || len(all) == 0 || g.IDBase() == 0 || proc.Mask(all[0].Status, "CapBnd")&(1<<unix.CAP_MKNOD) == 0 {
+	if err != nil || len(all) == 0 || g.IDBase() == 0 || !startedNesting(all[0].Status) {
 		return nil, err
 	}
 	b := cluster.Blocker{Code: cluster.BlockerNesting, Remedy: carry.RestartRemedy}

@@ -141,6 +141,9 @@ func (r *Runner) canResume(ctx context.Context, c cluster.Container, m backup.Ma
 	if then, now := mounted(m.Spec), mounted(c.Spec); then != now {
 		return fmt.Errorf("its processes were saved with the volumes, bind mounts and devices %s, and it has %s now", then, now)
 	}
+	if m.Spec.Nesting && !c.Spec.Nesting { // the image check would refuse their capabilities
+		return errors.New("its processes were saved with --nesting yes, which is now off")
+	}
 	return hasMemoryOf(m.Spec, c.Spec)
 }
 

@@ -79,3 +79,17 @@ func TestFailedResumeOffersToResumeAgain(t *testing.T) {
 		t.Errorf("without scratch space: %v", err)
 	}
 }
+
+func TestSavedMemoryNeedsItsNesting(t *testing.T) {
+	host := cluster.Features{CRIU: "4.2", CRIUVersion: 40200}
+	r := Runner{info: func(context.Context) (cluster.NodeInfo, error) { return cluster.NodeInfo{Features: host}, nil }}
+	resume := func(then, now bool) error {
+		return r.canResume(t.Context(), cluster.Container{Spec: cluster.Spec{Nesting: now}}, backup.Manifest{Host: &host, Spec: cluster.Spec{Nesting: then}})
+	}
+	if err := resume(true, false); err == nil || !strings.Contains(err.Error(), "--nesting yes") {
+		t.Errorf("turned off: %v", err)
+	}
+	if err := errors.Join(resume(true, true), resume(false, true)); err != nil {
+		t.Error(err)
+	}
+}
