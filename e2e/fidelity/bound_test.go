@@ -3,8 +3,10 @@ package fidelity
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -62,7 +64,7 @@ func TestOthersChangeFilesInBindMounts(t *testing.T) {
 }
 
 func TestOthersReplaceFilesInBindMounts(t *testing.T) {
-	g, dir := newBound(t, "/host/sleep")
+	g, dir := newBound(t, `sh -c 'cd /; exec /host/sleep $0 6</host/sleep'`) // it has a descriptor of all that it holds there
 	says := func(got, want string) {
 		t.Helper()
 		if !strings.Contains(got, want) {
@@ -95,4 +97,58 @@ func TestOthersReplaceFilesInBindMounts(t *testing.T) {
 	harness.Check(t, os.Truncate(dir+"/sleep", program.Size()))
 	g.must("resume", g.name)
 	says(g.sh("cat /proc/$(cat /pid)/fd/3"), "old")
+}
+
+func TestOthersReplaceABoundDirectory(t *testing.T) {
+	dir := t.TempDir() + "/data"
+	harness.Check(t, os.Mkdir(dir, 0o755))
+	g := newGuest(t, "--bind="+dir+":/host")
+	g.sh("echo old >/host/log; exec 3</host/log; setsid sleep 9999 </dev/null >/dev/null 2>&1 & echo $! >/pid; until grep -qx sleep /proc/$!/comm; do :; done")
+	g.must("suspend", g.name)
+	harness.Check(t, errors.Join(os.Rename(dir, dir+".1"), exec.Command("cp", "-a", dir+".1", dir).Run()))
+	undo := replace(t, dir+"/log")
+	g.says(g.fails("resume", g.name), `"/host/log", which was changed or replaced`)
+	undo()
+	g.must("resume", g.name) // on a true copy
+	g.says(g.sh("cat /proc/$(cat /pid)/fd/3"), "old")
+}
+
+// The files of a bind mount are not rolled back with a snapshot's memory.
+func TestSnapshotBesideABindMount(t *testing.T) {
+	dir := t.TempDir()
+	g := newGuest(t, "--bind="+dir+":/host")
+	g.start("uses_bind_mount")
+	g.must("snapshot", "create", g.name, "s", "--memory")
+	g.sh("echo precious >/dev/shm/state")
+	restore := []string{"snapshot", "restore", g.name, "s", "--yes"}
+	refused := func(name, why string) {
+		t.Helper()
+		r, err := c.CLI(t.Context(), restore...)
+		if err != nil || r.Code == 0 || !strings.Contains(r.Stderr, `"/host/`+name+`", `+why) || !strings.Contains(r.Stderr, "--no-memory") {
+			t.Errorf("%s: %+v, %v", name, r, err)
+		}
+	}
+	for name, write := range map[string]string{
+		"journal": "echo new 1<>/host/journal",
+		"locked":  "touch /host/locked",
+		"mapped":  "killall -USR1 cases; until [ -e /written ]; do :; done",
+	} {
+		was, err := os.Stat(dir + "/" + name)
+		harness.Check(t, err)
+		g.sh(write)
+		refused(name, "which has changed since the snapshot")
+		harness.Check(t, os.Chtimes(dir+"/"+name, time.Time{}, was.ModTime()))
+	}
+	for _, name := range []string{"fifo", "watched", "source", "sockets"} {
+		harness.Check(t, os.Rename(dir+"/"+name, dir+"/away"))
+		refused(name, "which was removed")
+		harness.Check(t, os.Rename(dir+"/away", dir+"/"+name))
+	}
+	g.says(g.sh("cat /dev/shm/state"), "precious")
+
+	r, err := c.CLI(t.Context(), restore...)
+	if err != nil || r.Code != 0 || !strings.Contains(r.Stderr, "the bind mount /host") {
+		t.Errorf("with the files as they were: %+v, %v", r, err)
+	}
+	g.finish("uses_bind_mount")
 }

@@ -35,7 +35,7 @@ func (e *Engine) auditUnit(b *sandbox.Box) carry.Unit {
 
 // sourceUnits returns a function that makes the units of this dump.
 func (s *Dumper) sourceUnits(b *sandbox.Box) (func() []carry.Unit, error) {
-	units := func() []carry.Unit { return s.dumpUnits(b, s.Images != "") }
+	units := func() []carry.Unit { return s.dumpUnits(b, s.Images != "", s.InPlace) }
 	switch possible := slices.Contains(s.Readers, audit.Name); {
 	case s.Audit == AuditIfPossible && !s.has(criu.FeatureHold): // a stock CRIU is known to lose some of what is compared
 	case s.Audit != 0 && possible:

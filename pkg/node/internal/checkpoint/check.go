@@ -123,7 +123,7 @@ func (e *Engine) TryImages(c cluster.Container, images, scratch string) error {
 	return err
 }
 
-// CheckSaved tells why the processes with this [carry.Image] can no longer be restored. The container may run.
+// CheckSaved tells why the processes of a snapshot with this [carry.Image] can no longer be restored. The container may run.
 func (e *Engine) CheckSaved(c cluster.Container, image []byte) error {
 	bound := new(files.Bound)
 	units := slices.DeleteFunc(e.units(nil), func(u carry.Unit) bool { return u.Name() == bound.Name() })
@@ -131,6 +131,9 @@ func (e *Engine) CheckSaved(c cluster.Container, image []byte) error {
 	defer g.Close()
 	if err := carry.Decode(g, append(units, bound), image); err != nil {
 		return err
+	}
+	if len(bound.Dirs) > 0 && !bound.Snapshot { // nor would CRIU compare their sizes
+		return errors.New("its processes hold files in bind mounts, and the snapshot does not tell whether those have changed")
 	}
 	return bound.Restore(g, carry.Mounted)
 }

@@ -159,12 +159,15 @@ func (u sharedWaiter) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
 	return u.box.SharedBlockers(g), nil
 }
 
-// dumpUnits are the units for a dump. saved: it is restored only when the container has ended.
-func (e *Engine) dumpUnits(b *sandbox.Box, saved bool) []carry.Unit {
+// dumpUnits are the units for a dump. saved: it is restored only when the container has ended. inPlace: see [Dumper].
+func (e *Engine) dumpUnits(b *sandbox.Box, saved, inPlace bool) []carry.Unit {
 	all := slices.DeleteFunc(e.units(b), func(u carry.Unit) bool {
 		_, shared := u.(sharedUnit)
-		_, flows := u.(*flowsUnit)   // saved ones would outlive the rules that have let them begin
-		_, bound := u.(*files.Bound) // an earlier agent would not restore what is saved with it
+		_, flows := u.(*flowsUnit)       // saved ones would outlive the rules that have let them begin
+		binds, bound := u.(*files.Bound) // an earlier agent would not restore what is saved with it
+		if bound {
+			binds.Saved, binds.Snapshot = saved, saved && !inPlace
+		}
 		return shared || flows && (saved || len(b.Spec.Net.SecurityGroups) == 0) ||
 			bound && (len(b.Spec.Binds) == 0 || saved && e.boxes.AgentsFormat() < cluster.Format6)
 	})

@@ -40,12 +40,41 @@ func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 	if err := t.refuseDataLoss(ctx); err != nil {
 		return err
 	}
+	var carried []byte
 	if c.Task.Memory {
-		if err := t.linkMemory(ctx, snap); err != nil {
+		var err error
+		if carried, err = t.linkMemory(ctx, snap); err != nil {
 			return err
 		}
+		t.warnOfBinds()
 	}
-	return t.replaceFiles(ctx, func(read func(capture.Source) error) error { return t.readSnapshot(snap, read) })
+	return t.replaceFiles(ctx, func(read func(capture.Source) error) error {
+		if err := t.readSnapshot(snap, read); err != nil {
+			return err
+		}
+		return t.checkSaved(carried) // the container has run meanwhile
+	})
+}
+
+// warnOfBinds is for what no check finds: a program also remembers files that it has closed.
+func (t *taskRun) warnOfBinds() {
+	for _, b := range t.c.Spec.Binds {
+		if !b.ReadOnly {
+			t.warn("the bind mount " + b.MountPoint + " is not rolled back, and a program that remembers older files there can damage them: " +
+				"if one has written there since the snapshot, run 'stop --force " + t.c.CTID + "' and start it")
+		}
+	}
+}
+
+// checkSaved takes the [carry.Image] of a snapshot's memory, if it has one.
+func (t *taskRun) checkSaved(carried []byte) error {
+	if carried == nil {
+		return nil
+	}
+	if err := t.checkpoints.CheckSaved(t.c, carried); err != nil {
+		return fmt.Errorf("%w; --no-memory restores only its files", err)
+	}
+	return nil
 }
 
 // opener gives read the files of a snapshot or a backup.
@@ -90,11 +119,11 @@ var (
 )
 
 // linkMemory verifies a snapshot's memory archive, and gives it the second name under which the next start consumes it.
-func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) error {
+// It returns the archive's [carry.Image].
+func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) (carried []byte, err error) {
 	name := cluster.MemoryFile(snap.ID)
 	progress := func(done, total uint64) { t.Progress("verifying memory", done, total) }
-	var carried []byte
-	err := t.readSnapshotFile(t.c, name, progress, func(in *backup.Reader) error {
+	err = t.readSnapshotFile(t.c, name, progress, func(in *backup.Reader) error {
 		if err := t.canResume(ctx, t.c, in.Manifest); err != nil {
 			return fmt.Errorf("%w; --no-memory restores only its files", err)
 		}
@@ -112,24 +141,22 @@ func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) error {
 		}
 		return ctx.Err()
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = t.checkSaved(carried)
 	}
-	if carried != nil {
-		if err := t.checkpoints.CheckSaved(t.c, carried); err != nil {
-			return fmt.Errorf("%w; --no-memory restores only its files", err)
-		}
+	if err != nil {
+		return nil, err
 	}
 	dir, err := t.snapshotDir(t.c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	link := filepath.Join(dir, cluster.MemoryFile(t.c.Task.ID))
 	if err := os.Link(filepath.Join(dir, name), link); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
+		return nil, err
 	}
 	t.result.Bytes = uint64(sys.FileSize(link))
-	return durable.SyncDir(dir)
+	return carried, durable.SyncDir(dir)
 }
 
 // swapDir is where a volume of a snapshot is unpacked: on the file system of the container's own.

@@ -1,8 +1,10 @@
 package files
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -25,6 +27,10 @@ import (
 // may change there at any time. This unit takes those out of the images, and compares inodes instead.
 type Bound struct {
 	Dirs map[string]*boundDir // by mount point
+	// Saved: the images are kept for a later restore.
+	Saved bool
+	// Snapshot: the container runs on after that. What it writes there meanwhile is not rolled back with its memory.
+	Snapshot bool
 }
 
 type boundDir struct {
@@ -33,11 +39,13 @@ type boundDir struct {
 }
 
 type boundFile struct {
-	Inode   hostpath.Inode
-	Type    uint32
-	Size    int64
-	Code    bool // it is mapped as executable
-	Appends bool // it is only open for that, as a log is
+	Inode    hostpath.Inode
+	Type     uint32
+	Size     int64
+	Modified unix.Timespec
+	Code     bool // it is mapped as executable
+	ByName   bool // another may take its place: it is only open for appending, as a log is, or see [neededPlaces]
+	Owned    bool // in a snapshot: it is locked, or open or mapped for writing other than appending
 }
 
 // Name implements [carry.Unit].
@@ -69,31 +77,41 @@ func (u *Bound) Dumped(g *carry.Guest, images string) error {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	bound, places, read := boundMounts(slices.Concat(tables...), g.Container.Spec.Binds), map[sighting]place{}, map[place]bool{}
+	all := slices.Concat(tables...)
+	bound, places := boundMounts(all, g.Container.Spec.Binds), map[sighting]place{}
+	read, written := map[place]bool{}, map[place]bool{}
 	err = criuimg.Edit(filepath.Join(images, "files.img"), criuimg.RegularFile, &regfile.RegFileEntry{}, func(f *regfile.RegFileEntry) bool {
 		m, ok := bound[uint32(f.GetMntId())]
 		if kind := f.GetMode() & unix.S_IFMT; !ok || deleted[f.GetId()] || kind != unix.S_IFREG && kind != unix.S_IFDIR {
 			return false
 		}
 		name := path.Join("/", f.GetName())
-		at := place{m.shows.point, path.Join(m.shows.name, strings.TrimPrefix(name, m.point))}
+		at := m.place(name)
 		places[sighting{uint64(f.GetMntId()), name}] = at
-		read[at] = read[at] || f.GetFlags()&(unix.O_ACCMODE|unix.O_APPEND) != unix.O_WRONLY|unix.O_APPEND
+		if f.GetFlags()&(unix.O_ACCMODE|unix.O_APPEND) != unix.O_WRONLY|unix.O_APPEND {
+			read[at], written[at] = true, written[at] || f.GetFlags()&unix.O_ACCMODE != unix.O_RDONLY
+		}
 		f.Size, f.Mode = nil, nil
 		return true
 	})
-	if u.Dirs = nil; err != nil || len(places) == 0 {
+	var needed []place
+	if err == nil && u.Snapshot {
+		needed, err = neededPlaces(images, all, bound)
+	}
+	if u.Dirs = nil; err != nil || len(places)+len(needed) == 0 {
 		return err
 	}
-	held, err := heldFiles(g, places)
+	held, err := u.heldFiles(g, places)
 	if err != nil {
 		return err
 	}
 	u.Dirs = map[string]*boundDir{}
-	for at := range read {
+	for _, at := range slices.AppendSeq(slices.Clone(needed), maps.Values(places)) {
 		if u.Dirs[at.point] == nil {
 			u.Dirs[at.point] = &boundDir{Files: map[string]boundFile{}}
 		}
+	}
+	for _, at := range places {
 		u.Dirs[at.point].Files[at.name] = boundFile{}
 	}
 	return u.eachDir(g, func(b cluster.Bind, d *boundDir, root int, inode hostpath.Inode) (err error) {
@@ -106,8 +124,17 @@ func (u *Bound) Dumped(g *carry.Guest, images string) error {
 					return fmt.Errorf("a file in the bind mount %s: %w", b.MountPoint, err)
 				}
 			}
-			f.Appends = !read[at]
+			f.Owned = f.Owned || u.Snapshot && written[at]
+			f.ByName = !read[at] && !f.Owned
 			d.Files[name] = f
+		}
+		for at := range carry.While(g, needed) {
+			if _, known := d.Files[at.name]; known || at.point != b.MountPoint {
+				continue
+			}
+			if f, err := lookUpBound(g, root, at.name); err == nil { // else the restore does without it, as for what was deleted
+				d.Files[at.name] = boundFile{Type: f.Type, ByName: true}
+			}
 		}
 		return nil
 	})
@@ -117,6 +144,11 @@ func (u *Bound) Dumped(g *carry.Guest, images string) error {
 type boundMount struct {
 	point string
 	shows place
+}
+
+// place is where a path below the mount's point leads.
+func (m boundMount) place(name string) place {
+	return place{m.shows.point, path.Join(m.shows.name, strings.TrimPrefix(name, m.point))}
 }
 
 // boundMounts finds them by their IDs. A mount belongs to the nearest of the host's directories above it: that may also be a volume.
@@ -138,12 +170,12 @@ func boundMounts(all mounts.Table, binds []cluster.Bind) map[uint32]boundMount {
 }
 
 // heldFiles describes files through the descriptors and mappings that have them: by now their names may lead to others.
-func heldFiles(g *carry.Guest, places map[sighting]place) (map[place]boundFile, error) {
+func (u *Bound) heldFiles(g *carry.Guest, places map[sighting]place) (map[place]boundFile, error) {
 	held, names := map[place]boundFile{}, map[string]bool{}
 	for s := range places {
 		names[s.name] = true
 	}
-	note := func(link, name string, code bool) error {
+	note := func(link, name string, add func(f *boundFile, at place) error) error {
 		if !names[name] {
 			return nil
 		}
@@ -164,14 +196,23 @@ func heldFiles(g *carry.Guest, places map[sighting]place) (map[place]boundFile, 
 		if !known {
 			f, err = describeBound(fd)
 		}
-		f.Code = f.Code || code
+		if err == nil {
+			err = add(&f, at)
+		}
 		held[at] = f
 		return err
 	}
-	if err := g.EachFile("/", func(f carry.File) error { return note(f.Path(), f.Link, false) }); err != nil {
+	err := g.EachFile("/", func(open carry.File) error {
+		return note(open.Path(), open.Link, func(f *boundFile, _ place) error {
+			f.Owned = f.Owned || u.Snapshot && open.HasLock()
+			return nil
+		})
+	})
+	if err != nil {
 		return nil, err
 	}
-	// Reading all mappings would lengthen the freeze of a guest that has only opened files there.
+	// Reading all mappings would lengthen the move of a guest that has only opened files there. One that is also mapped may then be
+	// rewritten unnoticed, with the same harm as just before the move.
 	unseen := false
 	for _, at := range places {
 		if _, ok := held[at]; !ok {
@@ -179,16 +220,29 @@ func heldFiles(g *carry.Guest, places map[sighting]place) (map[place]boundFile, 
 		}
 	}
 	all, err := g.Processes()
-	if err != nil || !unseen {
+	if err != nil || !unseen && !u.Saved || len(places) == 0 {
 		return held, err
 	}
+	flushed := map[place]bool{}
 	for p := range carry.While(g, all) {
-		maps, err := proc.Maps(p.Host)
+		mappings, err := proc.Maps(p.Host)
 		if err != nil {
 			return nil, err
 		}
-		for m := range maps {
-			if err := note(p.Proc(m.Link()), m.Path, m.Permissions[2] == 'x'); err != nil {
+		for m := range mappings {
+			link := p.Proc(m.Link())
+			err := note(link, m.Path, func(f *boundFile, at place) error {
+				f.Code = f.Code || m.Permissions[2] == 'x'
+				if !u.Snapshot || !m.Shared() || m.Permissions[1] != 'w' || flushed[at] {
+					return nil
+				}
+				f.Owned, flushed[at] = true, true
+				if err := flushMapped(g, link, *f); err != nil {
+					return fmt.Errorf("a process maps %q for writing, and its changes after the snapshot would not show: %w; take the snapshot without --memory", m.Path, err)
+				}
+				return nil
+			})
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -196,27 +250,48 @@ func heldFiles(g *carry.Guest, places map[sighting]place) (map[place]boundFile, 
 	return held, nil
 }
 
+// flushMapped has the next write through a mapping set the file's modification time. A write to a dirty page does not.
+func flushMapped(g *carry.Guest, link string, f boundFile) error {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(link, &fs); err != nil || f.Inode == "" || fs.Type == unix.TMPFS_MAGIC {
+		return cmp.Or(err, errors.New("its file system is not known to record them"))
+	}
+	return alsoAsGuest(g, func() error {
+		fd, err := unix.Open(link, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		return unix.Fdatasync(fd)
+	})
+}
+
+// alsoAsGuest repeats what is denied: a file server may deny the host's root what it allows the container's.
+func alsoAsGuest(g *carry.Guest, f func() error) error {
+	if err := f(); !errors.Is(err, unix.EACCES) {
+		return err
+	}
+	return asGuestRoot(g, f)
+}
+
 func describeBound(fd int) (f boundFile, err error) {
 	var st unix.Stat_t
 	if err = unix.Fstat(fd, &st); err == nil {
-		f.Type, f.Size = st.Mode&unix.S_IFMT, st.Size
+		f.Type, f.Size, f.Modified = st.Mode&unix.S_IFMT, st.Size, st.Mtim
 		f.Inode, err = hostpath.InodeOf(fd)
 	}
 	return f, err
 }
 
 func lookUpBound(g *carry.Guest, root int, name string) (f boundFile, err error) {
-	look := func() error {
+	err = alsoAsGuest(g, func() error {
 		fd, err := carry.OpenInRoot(root, name, unix.O_PATH|unix.O_NOFOLLOW)
 		if err == nil {
 			defer unix.Close(fd)
 			f, err = describeBound(fd)
 		}
 		return err
-	}
-	if err = look(); errors.Is(err, unix.EACCES) { // a file server may deny the host's root what it allows the container's
-		err = asGuestRoot(g, look)
-	}
+	})
 	return f, err
 }
 
@@ -257,9 +332,13 @@ func (u *Bound) Restore(g *carry.Guest, stage carry.Stage) error {
 			is, err := lookUpBound(g, root, name)
 			how := "removed"
 			if err == nil {
-				how = was.changeTo(is, d.Inode.Is(inode))
+				how = was.changeTo(is, d.Inode, inode)
 			} else if !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTDIR) {
 				return fmt.Errorf("a file in the bind mount %s: %w", b.MountPoint, err)
+			}
+			if how == "" && was.Owned && !was.looksLike(is) {
+				return fmt.Errorf("a process has locked or writes to %q, which has changed since the snapshot: a bind mount is not rolled back, and the process would damage it",
+					path.Join(b.MountPoint, name))
 			}
 			if how != "" {
 				return fmt.Errorf("a process holds %q, which was %s after the freeze; put the original back at %q, or retry if the container still runs",
@@ -270,15 +349,23 @@ func (u *Bound) Restore(g *carry.Guest, stage carry.Stage) error {
 	})
 }
 
-// changeTo says why a process cannot go on with another file; or "". byInode: the inodes of the two can be compared.
-func (was boundFile) changeTo(is boundFile, byInode bool) string {
+// changeTo says why a process cannot go on with another file; or "". then and now are the inodes of the bind mount's directory.
+func (was boundFile) changeTo(is boundFile, then, now hostpath.Inode) string {
+	same, content := then.Is(now), !was.ByName && was.Type == unix.S_IFREG
 	switch {
-	case is.Type != was.Type, byInode && !was.Appends && !was.Inode.Is(is.Inode):
+	case is.Type != was.Type, same && !was.ByName && !was.Inode.Is(is.Inode):
 		return "replaced"
 	case was.Code && is.Size != was.Size:
 		return "rewritten"
-	case !byInode && !was.Appends && was.Type == unix.S_IFREG && is.Size < was.Size:
+	case same || !content:
+	case then != "" && now != "" && !was.looksLike(is): // another directory must be a true copy
+		return "changed or replaced"
+	case is.Size < was.Size:
 		return "shortened or replaced"
 	}
 	return ""
+}
+
+func (was boundFile) looksLike(is boundFile) bool {
+	return is.Size == was.Size && is.Modified == was.Modified
 }
