@@ -53,7 +53,11 @@ func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.Co
 				continue
 			}
 		}
+		task, unfinished := r.tasks.Unfinished(ctid) // before the record, which has its result by the time that it ends
 		rec, unread := copies.ReadRecord(r.copies.ConfPath(ctid))
+		if noted := rec.Spec.Task; unfinished && (noted.ID < task.ID || noted.ID == task.ID && noted.Open) {
+			rec.Spec.Task = task
+		}
 		one := rec.Describe(role)
 		if one.CTID = ctid; role == cluster.HeldWithoutRoot {
 			_, st, _, err := r.boxes.Running(ctid)

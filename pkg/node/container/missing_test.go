@@ -113,3 +113,27 @@ func TestProcessesWithoutRootAreReported(t *testing.T) {
 		h.must(keeper.Halt(t.Context(), c))
 	}
 }
+
+// Restored masters take the container from this record, and the swap ends when the disk returns.
+func TestMissingRootReportsItsUnfinishedTask(t *testing.T) {
+	h := newHost(t)
+	c, v := h.withVolume("101")
+	h.marked(c, "old")
+	expect := func(role cluster.CopyRole, doubt bool) {
+		t.Helper()
+		all, err := inventory.Of(h.r).Records(func(r cluster.CopyRole, _ string) bool { return r == role })
+		if err != nil || len(all) != 1 || all[0].Container.TaskInDoubt() != doubt || all[0].Container.Task.ID != c.Task.ID {
+			t.Fatalf("%s in a %s: %+v, %v", role, c.Task.Kind, all, err)
+		}
+	}
+	h.diedIn(&c, cluster.Task{Kind: cluster.TaskRestoreSnapshot}, map[string]any{"swap": &c})
+	h.must(os.MkdirAll(copies.StageRoot(h.r.copies.PrivateDir()+"/.tasks/101.1"), 0o700))
+	back := h.withoutDisk()
+	expect(cluster.HeldWithoutRoot, true)
+	back()
+	h.copyOf("101")
+	expect(cluster.HeldAsContainer, false)
+
+	h.diedIn(&c, cluster.Task{Kind: cluster.TaskDeleteVolume, Volume: v}, map[string]any{"deletion": &c.Task})
+	expect(cluster.HeldAsContainer, true)
+}

@@ -61,6 +61,8 @@ type taskJournal struct {
 	Result cluster.TaskResult `json:"result"`
 	// Swap: a snapshot's files are complete beside the volumes, and have to take their place whatever happens.
 	Swap *cluster.Container `json:"swap,omitempty"`
+	// Deletion is a task that has begun to delete a volume.
+	Deletion *cluster.Task `json:"deletion,omitempty"`
 }
 
 func (r *Runner) scratchBase() string { return filepath.Join(r.copies.PrivateDir(), ".tasks") }
@@ -92,8 +94,12 @@ func (t *taskRun) carryOut(ctx context.Context) cluster.TaskResult {
 	if _, err := t.copies.HeldFor(c); err != nil {
 		return t.outcome(ctx, err)
 	}
+	begun := taskJournal{ID: c.Task.ID}
+	if c.Task.Kind == cluster.TaskDeleteVolume {
+		begun.Deletion = &c.Task
+	}
 	// Without these two entries, as on a full disk, a restarted agent runs the task again, which is safe.
-	_ = sys.WriteJSON(t.journalPath(c.CTID), taskJournal{ID: c.Task.ID})
+	_ = sys.WriteJSON(t.journalPath(c.CTID), begun)
 	err := t.run(ctx)
 	if errors.Is(err, errSwapPending) {
 		return t.inDoubt(err)
@@ -117,6 +123,21 @@ func (t *taskRun) journal() (j taskJournal, ok bool) {
 // inDoubt is the result of a task that may yet succeed. The masters keep what it has made, and ask again.
 func (t *taskRun) inDoubt(err error) cluster.TaskResult {
 	return cluster.TaskResult{Error: err.Error(), Diagnostic: cluster.Diagnose(cluster.CodeTaskInDoubt, cluster.ContainerRef(t.c.CTID))}
+}
+
+// Unfinished returns the task that may yet change a container's files, as one in doubt. Restored masters adopt it with the container, and
+// so ask for its result.
+func (r *Runner) Unfinished(ctid string) (cluster.Task, bool) {
+	var j taskJournal
+	if sys.ReadJSON(r.journalPath(ctid), &j) != nil || j.Swap == nil && j.Deletion == nil {
+		return cluster.Task{}, false
+	}
+	t := taskRun{c: *cmp.Or(j.Swap, &cluster.Container{CTID: ctid})}
+	if j.Swap == nil {
+		t.c.Task = *j.Deletion
+	}
+	t.c.CloseTask(t.inDoubt(errors.New("it was cut short, and its end is not known yet")), t.c.Task.Began)
+	return t.c.Task, true
 }
 
 func (t *taskRun) run(ctx context.Context) error {
