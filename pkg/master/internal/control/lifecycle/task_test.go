@@ -170,3 +170,22 @@ func TestBackupBringsItsTemplate(t *testing.T) {
 		t.Errorf("%s, %q, %q", c.Spec.Template, c.Digest, c.Task.Warning)
 	}
 }
+
+// The halves of a move that is in doubt are opened again in two steps, and the leader may change between them.
+func TestGiverWaitsForAReceiverInDoubt(t *testing.T) {
+	now, v := time.Unix(1e9, 0), &cluster.Volume{Name: "data"}
+	giver, receiver := cluster.Container{CTID: "101", Node: "n1"}, cluster.Container{CTID: "102", Node: "n1"}
+	giver.OpenTask(cluster.Task{Kind: cluster.TaskMoveVolume, Volume: v, To: "102", Cancel: true}, now)
+	receiver.OpenTask(cluster.Task{Kind: cluster.TaskMoveVolume, Volume: v, From: "101", Cancel: true}, now)
+	receiver = observe(receiver, cluster.Node{Name: "n1", State: cluster.NodeOffline}, nil, nil, now).c
+	recordtest.State(t, func(tx *store.Tx) {
+		tx.Containers().Put(giver)
+		tx.Containers().Put(receiver)
+		settleGiver(tx, "101", now)
+		giver, _ = tx.Containers().Get("101")
+		receiver, _ = tx.Containers().Get("102")
+	})
+	if !giver.Task.Open || !receiver.Task.Open {
+		t.Errorf("both may keep the volume: %+v, %+v", giver.Task, receiver.Task)
+	}
+}

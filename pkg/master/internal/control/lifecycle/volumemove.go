@@ -70,7 +70,10 @@ func settleGiver(tx *store.Tx, ctid string, now time.Time) {
 	if !giverNeedsStep(tx.Containers(), giver) {
 		return
 	}
-	if receiver, _ := tx.Containers().Get(giver.Task.To); moving(giver, receiver) && receiver.Task.Open {
+	if receiver, _ := tx.Containers().Get(giver.Task.To); moving(giver, receiver) && (receiver.Task.Open || receiver.TaskInDoubt()) {
+		if !receiver.Task.Open { // the giver was opened again first
+			receiver.Task.Reopen()
+		}
 		record.CancelTask(tx.State(), &receiver, giver.Task.CancelledBy)
 		tx.Containers().Put(receiver)
 		return
