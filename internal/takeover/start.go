@@ -53,7 +53,7 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 		cp.Missing = nil
 	}
 	notes, err := takeOlderFiles(c, cp)
-	if cp.Kind == cluster.FromKept && c.IsSuspended() && c.Suspended.ID != was.Suspended.ID && c.Spec.SharedStorage() != "" {
+	if (cp.Kind == cluster.FromKept || cp.Kind == cluster.FromFound) && c.IsSuspended() && c.Suspended.ID != was.Suspended.ID && c.Spec.SharedStorage() != "" {
 		c.Suspended, notes = cluster.Snapshot{}, append(notes, "its saved memory is discarded, since its files on shared storage may have changed")
 	}
 	if c.Given = nil; isReplica {

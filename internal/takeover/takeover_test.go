@@ -102,10 +102,12 @@ func TestKeptMemoryDoesNotMeetNewerFiles(t *testing.T) {
 	for storage, resumes := range map[string]bool{"": true, "nfs": false} {
 		c, then := container("v"), container("v")
 		c.Spec.Volumes[0].Storage, then.Spec.Volumes[0].Storage, then.Suspended = storage, storage, cluster.Snapshot{ID: 1, Memory: true}
-		cp := Copy{Kind: cluster.FromKept, Volumes: []string{"v"}, Role: cluster.HeldAsKept, Epoch: 2, Record: &then}
-		plan, err := Start(&c, cp, []Copy{cp}, cluster.Node{Name: "n2"}, time.Time{})
-		if warned := strings.Contains(strings.Join(plan.Warnings, ";"), "saved memory"); err != nil || c.IsSuspended() != resumes || warned == resumes {
-			t.Errorf("volume on %q: %+v, %v, %v", storage, c.Suspended, plan.Warnings, err)
+		for kind, role := range map[string]cluster.CopyRole{cluster.FromKept: cluster.HeldAsKept, cluster.FromFound: cluster.HeldAsContainer} {
+			c, cp := c, Copy{Kind: kind, Volumes: []string{"v"}, Role: role, Epoch: 2, Record: &then}
+			plan, err := Start(&c, cp, []Copy{cp}, cluster.Node{Name: "n2"}, time.Time{})
+			if warned := strings.Contains(strings.Join(plan.Warnings, ";"), "saved memory"); err != nil || c.IsSuspended() != resumes || warned == resumes {
+				t.Errorf("a %s copy, volume on %q: %+v, %v, %v", kind, storage, c.Suspended, plan.Warnings, err)
+			}
 		}
 	}
 }
