@@ -65,6 +65,7 @@ type record struct {
 	ha      bool
 	fenced  bool // it ended because the guard killed it
 	torn    bool // it ended because its memory was lost
+	synced  bool // of a staged one: all of it is on the disk
 	// before is the start order before one that is under way.
 	before   uint64
 	starting bool

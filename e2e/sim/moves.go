@@ -286,6 +286,9 @@ func (m *machine) makeLive(a migrate.Attempt, key string, epoch cluster.Epoch) e
 	if m.staged[key] == nil {
 		return errors.New("nothing is staged")
 	}
+	if err := m.requireWhole(a); err != nil {
+		return err
+	}
 	if a.Container.Spec.Storage != "" {
 		if err := m.w.storage.claim(m, ctid, epoch); err != nil {
 			return err
@@ -306,12 +309,38 @@ func (m *machine) makeLive(a migrate.Attempt, key string, epoch cluster.Epoch) e
 	return os.Rename(m.stage(key), root)
 }
 
+// requireWhole judges staged files that are about to count as a copy.
+func (m *machine) requireWhole(a migrate.Attempt) error {
+	if m.staged[stageKey(a)].synced {
+		return nil
+	}
+	m.w.broken("%s takes the partial files of %s for a copy", m.name, m.w.nameOf(a.Container.CTID))
+	return errors.New("the files are partial")
+}
+
+// noteSynced is called when a target has made durable all that an attempt brings. It does not tell simultaneous ones apart.
+func (m *machine) noteSynced() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.staged {
+		r.synced = true
+	}
+}
+
 // AddFormer implements [migrate.TargetEngine]: nothing is kept.
 func (e *engine) AddFormer(context.Context, migrate.Attempt, *basis.Library) error { return nil }
 
 // Discard implements [migrate.TargetEngine].
 func (e *engine) Discard(ctx context.Context, a migrate.Attempt) error {
 	return e.do(ctx, "target.discard", a.Container.CTID, func(m *machine) error {
+		if r := m.staged[stageKey(a)]; r != nil && a.Container.KeepBelow > a.Epoch && r.storage == "" && m.disk[r.ctid] == nil {
+			count, err := readCount(m.stage(stageKey(a)))
+			if err := errors.Join(err, m.requireWhole(a)); err != nil {
+				return err
+			}
+			m.setAside(r.stored, a.Epoch+1, count)
+			m.w.events.add("%s: what it has received of %s is kept", m.name, m.w.nameOf(r.ctid))
+		}
 		delete(m.held, a.ID)
 		delete(m.staged, stageKey(a))
 		return os.RemoveAll(m.stage(stageKey(a)))

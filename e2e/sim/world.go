@@ -400,6 +400,9 @@ func (w *World) reach(ctx context.Context, p *process, point string) error {
 	if err := p.gate(ctx); err != nil {
 		return err
 	}
+	if point == "target.sync.after" {
+		w.machine(p.host).noteSynced()
+	}
 	w.mu.Lock()
 	i := slices.IndexFunc(w.traps, func(t *trap) bool {
 		return t.point == point && (t.host == p.host || t.host == "leader" && strings.HasPrefix(point, "leader."))

@@ -42,6 +42,8 @@ type Copy struct {
 	Origin cluster.Origin     // of its root; zero: not known
 	// Doubtful: it is taken only if an operator names it.
 	Doubtful bool
+	// Busy: it is complete, and its Problem ends when its node has cleaned up.
+	Busy bool
 }
 
 // List names every copy of c on the hosts, of which the owner must be one. moved is the time since the commit of c's migration, or negative.
@@ -128,7 +130,7 @@ func replica(c cluster.Container, h Host) []Copy {
 	case !h.Held.Complete:
 		cp.Age, cp.Problem = -1, "it is not complete"
 	case len(h.Copies) > 0 && h.Name != c.Node:
-		cp.Problem = "its node has not cleaned up after its last move yet"
+		cp.Busy, cp.Problem = !h.Silent, "its node has not cleaned up after its last move yet"
 	case h.Held.Damage != "":
 		if cp.Doubtful, cp.Notes = true, []string{"it may be damaged: " + h.Held.Damage}; !h.Revives {
 			cp.Problem = TooOld(h.Name)

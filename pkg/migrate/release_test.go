@@ -94,3 +94,24 @@ func TestLossOutlivesAgent(t *testing.T) {
 		t.Errorf("the report says %+v", st)
 	}
 }
+
+// Whatever masters say, files that the target has not voted for become neither the container nor a kept copy (R18).
+func TestNoReleaseWithoutVote(t *testing.T) {
+	for _, mode := range []string{cluster.ModeAuto, cluster.ModePostCopy, cluster.ModeRestart} {
+		for _, phase := range []cluster.Phase{cluster.PhaseCommitted, cluster.PhaseDone} {
+			t.Run(mode+" "+string(phase), func(t *testing.T) {
+				s := newStage(t)
+				s.rec.Mode = mode
+				s.until("the copy", func(m cluster.Migration) bool { return m.Phase == cluster.PhaseCopy })
+				s.killSource()
+				s.rec.Phase = phase
+				m := s.until("the target's end", func(m cluster.Migration) bool {
+					return m.To.Step == cluster.TargetDiscarded || m.To.Step == cluster.TargetRunning
+				})
+				if c, has := s.dst.Live(ctid); has || m.To.Step != cluster.TargetDiscarded {
+					t.Errorf("it is %s, with %+v", m.To.Step, c)
+				}
+			})
+		}
+	}
+}

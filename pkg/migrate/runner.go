@@ -34,7 +34,7 @@ type Assignment struct {
 // Status is what a side reports of its part.
 type Status struct {
 	Step     string // cluster.SourceStep or cluster.TargetStep
-	Digest   string // with a vote
+	Digest   string // with a vote; a restarted target has it before it votes again
 	Error    string // wish to abort
 	Stages   []cluster.StageTime
 	Stats    *cluster.MigrationStats // what this side knows of them

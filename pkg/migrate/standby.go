@@ -47,16 +47,15 @@ func (s *Source) retire(ctx context.Context) error {
 	return s.cfg.Engine.Destroy(ctx, s.attempt)
 }
 
-// discarded is the attempt for the engine's Discard. If it was committed, and the container has gone on from other files than its source's, the
-// staged ones may be the newest that exist: KeepBelow then covers them.
+// discarded is the attempt for the engine's Discard. Complete staged files may be the newest that exist: if the container's own are missing, or if
+// it has gone on from other files than its source's after a commit. KeepBelow then covers them.
 func (t *Target) discarded() Attempt {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.attempt
-	if !t.overtaken() || t.latest.Migration.To.Step == cluster.TargetNone {
-		return a
-	}
-	if c := t.latest.Container; c.CTID != "" && c.State != cluster.ContainerDestroying && c.Node != a.Container.Node {
+	c := t.latest.Container
+	elsewhere := t.overtaken() && c.Node != a.Container.Node
+	if a.Container.KeepBelow = 0; t.has(stepStaged) && c.CTID != "" && c.State != cluster.ContainerDestroying && (c.Missing || elsewhere) {
 		a.Container.KeepBelow = a.Epoch + 2
 	}
 	return a

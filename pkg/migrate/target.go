@@ -119,7 +119,7 @@ func NewTarget(cfg TargetConfig, a Attempt) (*Target, error) {
 			return nil, &journal.CorruptError{Path: path, Why: err.Error()}
 		}
 		// Not "held": that restore died with the former agent. It is voted for again once it stands again.
-		t.status.Step = string(cluster.TargetPrepared)
+		t.status.Step, t.status.Digest = string(cluster.TargetPrepared), t.vote.Digest
 		t.serve.closed = true
 	}
 	if t.has(stepReleasing) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
-	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -16,6 +15,8 @@ import (
 
 // errOvertaken: this host was taken for dead after the commit, and the container was started elsewhere from its disk.
 var errOvertaken = errors.New("the container was given to another node after the commit")
+
+var errNoVote = errors.New("the masters report a commit, but this target has not received everything; what it had is discarded")
 
 // Overtaken tells whether the masters have given the container away, or to this host anew, since the commit. What is held here is of the past then.
 func (t *Target) Overtaken() bool {
@@ -41,6 +42,14 @@ func (t *Target) settle(ctx context.Context) error {
 	switch t.Phase() {
 	case cluster.PhaseAborting, cluster.PhaseFailed:
 		return t.discard(ctx)
+	}
+	if !t.has(stepStaged) { // R18: no commit precedes the vote, so restored masters have made this one up
+		t.log.Error("the verdict is taken as an abort", "phase", t.Phase(), "err", errNoVote)
+		err := t.discard(ctx)
+		if err == nil {
+			t.set(func(s *Status) { s.Error, s.errorCode = errNoVote.Error(), hidden.Hide(cluster.CodeFailed) })
+		}
+		return err
 	}
 	committed, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -80,11 +89,7 @@ func (t *Target) runCommitted(ctx context.Context) error {
 // restoreCommitted restores again what was held when the commit came: nothing of it has run yet. If that can't be done, the files are
 // what is left, and the release will find nothing to release (R11).
 func (t *Target) restoreCommitted(ctx context.Context) {
-	err := errors.New("nothing is staged")
-	var memory *pagestore.Store
-	if t.has(stepStaged) {
-		memory, err = t.verifyAgain()
-	}
+	memory, err := t.verifyAgain()
 	if err == nil {
 		err = t.cfg.Engine.Prepare(ctx, t.attempt, memory)
 	}

@@ -58,13 +58,13 @@ func (a *Agent) takeInventory(found []Copy) ([]cluster.CopyRecord, error) {
 	return records, err
 }
 
-// arrivals describes what migrations are bringing here that restored masters have yet to rule on.
+// arrivals describes the complete copies that migrations have brought here, and that restored masters have yet to rule on.
 func (a *Agent) arrivals() (all []cluster.CopyRecord) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for m := range a.workers.migrations {
 		at := m.begin.Attempt
-		if _, named := a.desired[at.ID]; a.directed && !named && m.target != nil && m.active() {
+		if _, named := a.desired[at.ID]; a.directed && !named && m.target != nil && m.active() && m.target.Status().Digest != "" {
 			c := at.Arrived()
 			c.Node, c.Epoch = a.cfg.Name, at.Epoch+1
 			all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: c.CTID, Epoch: c.Epoch}, Role: cluster.HeldArriving, Container: &c})

@@ -90,7 +90,8 @@ func (m *migration) report() (*vzpb.MigrationReport, error) {
 	s := m.runner.Status()
 	out.Step, out.Digest, out.Error, out.Progress, out.Advancing = s.Step, s.Digest, s.Error, s.Progress, s.Advancing
 	phase := m.runner.Phase()
-	out.Uncarried, out.ErrorCode, out.Committed = s.Uncarried, hidden.CodeOf(s), phase == cluster.PhaseCommitted || phase == cluster.PhaseDone
+	out.Uncarried, out.ErrorCode = s.Uncarried, hidden.CodeOf(s)
+	out.Committed = (m.target == nil || s.Digest != "") && (phase == cluster.PhaseCommitted || phase == cluster.PhaseDone) // R18
 	for _, st := range s.Stages {
 		out.Stages = append(out.Stages, &vzpb.StageTime{Stage: st.Stage, StartUnixNs: st.Start.UnixNano(), DurationNs: int64(st.Duration)})
 	}

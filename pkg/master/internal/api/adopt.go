@@ -79,7 +79,10 @@ func recordFromNodes(st *store.State, ctid string, gone cluster.Gone, p recovery
 	var node string
 	for _, name := range slices.Sorted(maps.Keys(p.Seen.Nodes)) {
 		for _, rec := range cmp.Or(p.Seen.Nodes[name], &session.Report{}).Inventory.Records[ctid] {
-			newer := rec.Epoch > best.Epoch || rec.Epoch == best.Epoch && best.Role == cluster.HeldAsReplica
+			if rec.Role == cluster.HeldArriving { // it may never have been committed, so it must not outdate its source's copy
+				rec.Epoch--
+			}
+			newer := rec.Epoch > best.Epoch || rec.Epoch == best.Epoch && (best.Role == cluster.HeldAsReplica || best.Role == cluster.HeldArriving)
 			if rec.Container != nil && (!gone.Condemns(rec.Epoch) || gone.Spares(rec)) && newer {
 				best, node = rec, name
 			}

@@ -64,7 +64,7 @@ func forgettable(st *store.State, p recovery.Planner, c cluster.Container) error
 		case cp.Node == "" || cp.Node == c.Node || cp.Kind == cluster.FromVolume:
 		case cp.Problem == "":
 			return rpcerr.Refuse("container %s has a %s on %s; save it with 'failover %s --from %s --host-is-off'%s", record.Label(c), strings.Replace(what, "replica copy", "replica", 1), cp.Node, c.CTID, cp.ID, discard)
-		case n.Name != "" && !n.State.Reporting() && discard != "", n.State.Reporting() && (cp.Role == cluster.HeldAsContainer || p.Seen.Nodes[n.Name] == nil):
+		case cp.Busy, n.Name != "" && !n.State.Reporting() && discard != "", n.State.Reporting() && (cp.Role == cluster.HeldAsContainer || p.Seen.Nodes[n.Name] == nil):
 			return rpcerr.RefuseForNow("container %s may have a %s on %s; wait for that node%s", record.Label(c), what, cp.Node, discard)
 		}
 	}

@@ -94,6 +94,10 @@ func agentsFormat(st *store.State) int {
 func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapshot) error {
 	r := seen.Nodes[node]
 	for _, m := range slices.AppendSeq(strays(st, node, r), st.MigrationsOf(node)) {
+		var side SideReport
+		if r != nil {
+			side = r.Migrations[m.ID]
+		}
 		role, peer := "", ""
 		switch node {
 		case m.Source:
@@ -103,21 +107,17 @@ func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapsho
 		default:
 			continue
 		}
-		if m.Phase == cluster.PhasePending {
-			continue // queued: it costs the agents nothing yet
-		}
-		if m.Closed {
-			if r == nil {
-				continue
-			}
-			if _, asks := r.Migrations[m.ID]; !asks {
-				continue
-			}
-		}
-		if c, ok := st.Containers().Get(m.CTID); ok && c.Adopt {
-			continue // no verdict before the facts are known
-		}
 		c, known := st.Containers().Get(m.CTID)
+		switch {
+		case c.Adopt && side.Role == RoleTarget && (storedAbort(st, m.ID, side) || r.lacksVote(side)):
+			m.Phase, m.Closed = cluster.PhaseAborting, false // that frees its replica. It stays open, so that the adoption hears of it
+		case c.Adopt: // no verdict before the facts are known
+			continue
+		case m.Phase == cluster.PhasePending, m.Closed && side.Role == "": // a queued one costs the agents nothing yet
+			continue
+		case m.Phase == cluster.PhaseFailed && side.Role == RoleSource && !r.mayThaw(c, node, side):
+			m.Phase = cluster.PhaseDone
+		}
 		if m.Phase == cluster.PhaseDone && slices.ContainsFunc(r.CopiesOf(m.CTID), func(cp cluster.CopyInfo) bool { return cp.Epoch <= m.Epoch }) {
 			switch fate := seen.gates(st, node).of(m.CTID).Source(m); {
 			case fate == takeover.Leave && role == RoleSource:
@@ -147,6 +147,25 @@ func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapsho
 	return nil
 }
 
+// storedAbort tells whether the records have the abort of the attempt that a side reports.
+func storedAbort(st *store.State, id string, side SideReport) bool {
+	m, _ := st.Migrations().Get(id)
+	return m.CTID == side.CTID && m.Epoch == side.Epoch && (m.Phase == cluster.PhaseAborting || m.Phase == cluster.PhaseFailed)
+}
+
+// lacksVote tells whether a target is known not to have voted, so that its attempt was never committed. After a restart, an agent before
+// [cluster.Format6] does not tell.
+func (r *Report) lacksVote(target SideReport) bool {
+	return target.Digest == "" && r.Info.Features.Format >= cluster.Format6
+}
+
+// mayThaw tells whether a source may hear of an abort: not if it has a frozen copy that is no longer the container (R17). It then hears that
+// the attempt is done, and goes on hearing that.
+func (r *Report) mayThaw(c cluster.Container, node string, source SideReport) bool {
+	frozen := slices.ContainsFunc(r.CopiesOf(source.CTID), func(cp cluster.CopyInfo) bool { return cp.State == cluster.CopyFrozen })
+	return source.Over() || !source.Committed && (!frozen || c.Node == node && !c.Keeps(node, source.Epoch))
+}
+
 // strays makes up the end of each attempt that a node reports and no record gives it a part in: restored masters have found the container
 // without that node. Neither side of such an attempt may let it run.
 func strays(st *store.State, node string, r *Report) (all []cluster.Migration) {
@@ -158,7 +177,9 @@ func strays(st *store.State, node string, r *Report) (all []cluster.Migration) {
 			continue
 		}
 		side := r.Migrations[id]
-		if c, _ := st.Containers().Get(side.CTID); c.Epoch <= side.Epoch || c.Node == node && !side.Over() {
+		c, _ := st.Containers().Get(side.CTID)
+		unvoted := side.Role == RoleTarget && r.lacksVote(side)
+		if !unvoted && (c.Epoch <= side.Epoch || c.Node == node && !side.Over()) {
 			continue
 		}
 		m := cluster.Migration{ID: id, CTID: side.CTID, Epoch: side.Epoch, Mode: cluster.ModeAuto, Phase: cluster.PhaseFailed, Closed: true}
@@ -166,8 +187,10 @@ func strays(st *store.State, node string, r *Report) (all []cluster.Migration) {
 			if m.Source = node; !side.Over() {
 				m.Phase = cluster.PhaseDone
 			}
-		} else if m.Target = node; side.Committed { // then it keeps files that may be the newest
+		} else if m.Target = node; !unvoted && r.Info.Features.Format >= cluster.Format6 { // then it keeps files that may be the newest
 			m.Phase, m.To.Step = cluster.PhaseDone, cluster.TargetHeld
+		} else if c.CTID == "" { // it may yet be adopted
+			m.Phase, m.Closed = cluster.PhaseAborting, false
 		}
 		all = append(all, m)
 	}

@@ -22,7 +22,7 @@ import (
 //	it runs on one node                     it is that node's, at once: it runs nowhere else
 //	it runs nowhere, and all nodes reported  it is the node's that has its newest complete copy, stopped; if that host has booted since and
 //	                                        the container was to run, it starts
-//	a migration's target is releasing it    that is its newest copy, if a record or a side knows of the commit
+//	a migration's target is releasing it    that is its newest copy, if a record or a side knows of the commit, or nothing is left of the source
 //	only a frozen copy of a migration       the migration is aborted, which thaws it, if nobody knows of a commit
 //	nobody has it, or only an outdated copy it stays as a record, stopped, and an operator chooses among its copies
 //	some node has not reported              wait: it may run there
@@ -67,7 +67,7 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		record.Explain(&c, cluster.CodeNotFound, why)
 		return adoption{c: c}
 	}
-	arrival, unknown := a.arrival(c.CTID, complete, seen)
+	arrival, unknown := a.arrival(c, complete, seen)
 	if arrival.arriving && !outdated(c, arrival, seen) {
 		complete = append(complete, arrival)
 	}

@@ -19,6 +19,7 @@ type attempt struct {
 	epoch          cluster.Epoch
 	from, to       session.SideReport // zero: that side does not report it
 	stored         cluster.Phase      // empty: it has no record
+	targetTells    bool               // it reports the attempt, and would say so if it had read the commit
 }
 
 // attemptOf finds the newest migration of a container that a node still reports. known completes what only one side reports.
@@ -38,7 +39,7 @@ func attemptOf(ctid string, known *cluster.Migration, seen session.Snapshot) *at
 			if s.Role == session.RoleSource {
 				best.source, best.from = node, s
 			} else {
-				best.target, best.to = node, s
+				best.target, best.to, best.targetTells = node, s, r.Info.Features.Format >= cluster.Format6
 			}
 		}
 	}
@@ -58,6 +59,11 @@ func (a *attempt) committed() bool {
 	return !a.aborted() && (a.stored.Decided() || a.from.Committed || a.to.Committed || a.from.Over() || a.to.Step == string(cluster.TargetRunning))
 }
 
+// uncommitted tells whether a side proves that no copy has run at the target: the source has not voted, or the target has read no commit.
+func (a *attempt) uncommitted() bool {
+	return !a.committed() && (a.from.Role != "" && a.from.Step != string(cluster.SourceShipped) || a.targetTells)
+}
+
 // began tells whether h has the copy that the attempt set out to move.
 func (a *attempt) began(h holder) bool {
 	return a != nil && h.node == a.source && h.c.Epoch <= a.epoch
@@ -65,7 +71,8 @@ func (a *attempt) began(h holder) bool {
 
 // arrival is the copy that a committed attempt's target shows as staged, although it may run: zero if there is none. unknown says why
 // nobody can tell. complete are the container's other copies.
-func (a *attempt) arrival(ctid string, complete []holder, seen session.Snapshot) (h holder, unknown string) {
+func (a *attempt) arrival(c cluster.Container, complete []holder, seen session.Snapshot) (h holder, unknown string) {
+	ctid := c.CTID
 	if a == nil || a.aborted() || a.stored == cluster.PhaseDone || slices.ContainsFunc(complete, func(h holder) bool { return h.c.Epoch > a.epoch }) {
 		return h, ""
 	}
@@ -80,7 +87,7 @@ func (a *attempt) arrival(ctid string, complete []holder, seen session.Snapshot)
 		return h, tooOld(a.target)
 	case voted && !a.committed() && mute(a.source):
 		return h, tooOld(a.source)
-	case !staged || !a.committed():
+	case !staged || !a.committed() && !a.outlasts(c, seen):
 		return h, ""
 	}
 	rec, _ := r.RecordOf(ctid, cluster.HeldArriving)
@@ -93,6 +100,22 @@ func (a *attempt) arrival(ctid string, complete []holder, seen session.Snapshot)
 		h.c.State = cluster.CopyRunning
 	}
 	return h, ""
+}
+
+// outlasts tells whether the target has voted, and nothing is left of the source: then the commit is made now. Not on shared storage, to which
+// the source may have written after an abort that nobody remembers.
+func (a *attempt) outlasts(c cluster.Container, seen session.Snapshot) bool {
+	rec, _ := seen.Nodes[a.target].RecordOf(c.CTID, cluster.HeldArriving)
+	if rec.Container == nil || rec.Container.Spec.SharedStorage() != "" || c.Spec.SharedStorage() != "" || a.from.Role != "" || seen.Nodes[a.source] != nil {
+		return false
+	}
+	for _, r := range seen.Nodes {
+		if late, _ := r.RecordOf(c.CTID, cluster.HeldWithoutRoot); late.Epoch >= a.epoch && r != seen.Nodes[a.target] {
+			return false
+		}
+	}
+	return !outdated(c, holder{node: a.target, c: session.CopyReport{CopyInfo: cluster.CopyInfo{Epoch: a.epoch}}}, seen) &&
+		!slices.ContainsFunc(holders(c.CTID, seen), func(h holder) bool { return h.c.Epoch >= a.epoch })
 }
 
 // ruling is what is to be stored of the container's migration, now that h has the container: nil if nothing is. h is zero if no node has it.
@@ -118,10 +141,10 @@ func ruling(m *cluster.Migration, a *attempt, c cluster.Container, h holder, now
 		out.Closed = !atTarget
 	case atSource && (!a.committed() || a.began(h)):
 		out.Phase = cluster.PhaseAborting
-	case a.aborted(), a.source == "" && !atTarget && !a.committed():
-		out.Phase, out.Closed = cluster.PhaseFailed, true
 	case h.arriving:
 		out.Phase, out.From.Step, out.To.Step, out.TargetBoot = cluster.PhaseCommitted, cluster.SourceShipped, cluster.TargetHeld, h.boot
+	case a.aborted(), !atTarget && (a.uncommitted() || a.source == "" && !a.committed()):
+		out.Phase, out.Closed = cluster.PhaseFailed, true
 	case atTarget:
 		out.Phase, out.From.Step, out.To.Step = cluster.PhaseCommitted, cluster.SourceShipped, cluster.TargetRunning
 	default: // its sides learn of the end as after any absence

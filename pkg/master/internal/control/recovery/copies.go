@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -20,7 +21,7 @@ func (p Planner) Copies(st *store.State, c cluster.Container) (all []takeover.Co
 		moved = max(p.Now.Sub(m.Changed), p.Now.Sub(p.Seen.LastHeard(c.Node)))
 	}
 	add := func(cp cluster.ContainerCopy) { all = append(all, takeover.Copy{ContainerCopy: cp}) }
-	all = append(p.onStorage(st, c, moved >= 0 && m.Storage != nil), takeover.List(c, p.Seen.Hosts(st, c, p.Now), moved, p.Now)...)
+	all = slices.Concat(p.onStorage(st, c, moved >= 0 && m.Storage != nil), p.arriving(st, c), takeover.List(c, p.Seen.Hosts(st, c, p.Now), moved, p.Now))
 	for _, cp := range p.movedIn(st, c) {
 		add(cp)
 	}
@@ -30,6 +31,28 @@ func (p Planner) Copies(st *store.State, c cluster.Container) (all []takeover.Co
 		}
 	}
 	return all
+}
+
+// arriving lists the copy that a migration's target has yet to release, if the search for c would end with it without the offline nodes.
+func (p Planner) arriving(st *store.State, c cluster.Container) []takeover.Copy {
+	if !c.Adopt {
+		return nil
+	}
+	heard := slices.Collect(st.Nodes().Where(func(n *cluster.Node) bool { return n.State != cluster.NodeOffline }))
+	all := p.Seen.Nodes
+	p.Seen.Nodes = map[string]*session.Report{}
+	for _, n := range heard {
+		if r := all[n.Name]; r != nil {
+			p.Seen.Nodes[n.Name] = r
+		}
+	}
+	next, m, found := p.Lifecycle.Find(st, c, heard, p.Seen, p.Now)
+	if !found || m == nil || m.Phase != cluster.PhaseCommitted || m.To.Step != cluster.TargetHeld || next.Spec.AllShared() {
+		return nil
+	}
+	cp := takeover.Copy{Role: cluster.HeldArriving, Epoch: m.Epoch + 1}
+	cp.ID, cp.Kind, cp.Node, cp.Age, cp.Volumes = cluster.FromFound+":"+next.Node, cluster.FromFound, next.Node, -1, takeover.VolumeNames(next.Spec)
+	return []takeover.Copy{cp}
 }
 
 // movedIn lists c's volumes that the replicas of their former containers still have.
