@@ -85,6 +85,8 @@ func TestRestoredMastersMakeUpNoCommit(t *testing.T) {
 			"n2: failed|what it has received of c is kept|goes on from kept:n2", "n2: done"},
 		"a lost host":                {replica + copying + "lose-host n1" + move + "take c from replica:n2", "is made from its replica", "cannot fail over"},
 		"a lost host after the vote": {replica + voting + "lose-host n1" + move + "rescue c", "goes on from found:n2|n2: c runs", "is no more"},
+		"a removed host after the vote": {run + "save-masters\n" + voting + "lose-host n1" + move + "remove n1; wait 20s",
+			"n2: failed|what it has received of c is kept|goes on from kept:n2", "is no more"},
 		"a busy replica": {replica + "at n2 target.discard.before: wait 50s\n" + copying + "lose-host n1" + move + "remove n1",
 			"may have a replica copy on n2|is made from its replica", "is no more"},
 		"a frozen source returns": {replica + "at n1 source.dump.after: kill m1 n1" + move + "take c from replica:n2; wait 10s; boot n1; wait 20s",

@@ -22,7 +22,7 @@ import (
 //	it runs on one node                     it is that node's, at once: it runs nowhere else
 //	it runs nowhere, and all nodes reported  it is the node's that has its newest complete copy, stopped; if that host has booted since and
 //	                                        the container was to run, it starts
-//	a migration's target is releasing it    that is its newest copy, if a record or a side knows of the commit, or nothing is left of the source
+//	a migration's target is releasing it    that is its newest copy, if a record or a side knows of the commit, or its source is given up
 //	only a frozen copy of a migration       the migration is aborted, which thaws it, if nobody knows of a commit
 //	nobody has it, or only an outdated copy it stays as a record, stopped, and an operator chooses among its copies
 //	some node has not reported              wait: it may run there
@@ -48,8 +48,8 @@ type adoption struct {
 }
 
 // adopt is the adoption reconciler for one container. m is the record of the migration that nodes report, or else the one that c names; nil
-// if there is neither.
-func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen session.Snapshot, now time.Time, finish time.Duration) adoption {
+// if there is neither. givenUp: an operator has left lost nodes out of nodes.
+func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, givenUp bool, seen session.Snapshot, now time.Time, finish time.Duration) adoption {
 	a := attemptOf(c.CTID, m, seen)
 	var running, complete, frozen []holder
 	for _, h := range holders(c.CTID, seen) {
@@ -67,7 +67,7 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		record.Explain(&c, cluster.CodeNotFound, why)
 		return adoption{c: c}
 	}
-	arrival, unknown := a.arrival(c, complete, seen)
+	arrival, unknown := a.arrival(c, complete, givenUp, seen)
 	if arrival.arriving && !outdated(c, arrival, seen) {
 		complete = append(complete, arrival)
 	}

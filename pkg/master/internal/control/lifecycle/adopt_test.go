@@ -52,7 +52,7 @@ func TestAdopt(t *testing.T) {
 		{"nobody has it", reporting("b1"), reporting("b2"), false, "n1", cluster.ContainerStopped, cluster.WantStopped, 3, "no node"},
 		{"frozen, and nobody knows why", reporting("b1", held(cluster.CopyFrozen, 4)), reporting("b2"), true, "n1", cluster.ContainerRunning, cluster.WantRunning, 3, "frozen"},
 	} {
-		a := adopt(restored(), nil, adoptNodes, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{"n1": c.n1, "n2": c.n2}}, adoptNow, adoptFinish)
+		a := adopt(restored(), nil, adoptNodes, false, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{"n1": c.n1, "n2": c.n2}}, adoptNow, adoptFinish)
 		got := a.c
 		if got.Adopt != c.adopt || got.Node != c.node || got.State != c.state || got.Want != c.want || got.RunGen != c.runGen || !strings.Contains(got.Reason, c.says) {
 			t.Errorf("%s: %+v", c.what, got)
@@ -84,7 +84,7 @@ func TestAdoptInMigration(t *testing.T) {
 		{"over long ago, at the target", open, reporting("b1"), reporting("b2", held(cluster.CopyRunning, 5)), "n2", cluster.PhaseDone, true, true},
 	} {
 		rec := restored()
-		a := adopt(rec, c.m, adoptNodes, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{"n1": c.n1, "n2": c.n2}}, adoptNow, adoptFinish)
+		a := adopt(rec, c.m, adoptNodes, false, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{"n1": c.n1, "n2": c.n2}}, adoptNow, adoptFinish)
 		phase, closed := cluster.Phase(""), false
 		if a.m != nil {
 			phase, closed = a.m.Phase, a.m.Closed
@@ -118,7 +118,7 @@ func TestAdoptWaitsForOldAgents(t *testing.T) {
 		{"a stored abort", old, old, cluster.SourceShipped, cluster.PhaseAborting, ""},
 	} {
 		m := &cluster.Migration{ID: "7", CTID: "101", Source: "n1", Target: "n2", Epoch: 4, Phase: c.stored}
-		a := adopt(restored(), m, adoptNodes, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{
+		a := adopt(restored(), m, adoptNodes, false, session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{
 			"n1": side(c.source, session.RoleSource, string(c.step), cluster.CopyFrozen),
 			"n2": side(c.target, session.RoleTarget, string(cluster.TargetPrepared), cluster.CopyStaged),
 		}}, adoptNow, adoptFinish)
@@ -154,7 +154,7 @@ func TestAdoptNeverStartsTwice(t *testing.T) {
 			seen.Nodes[n.Name] = r
 		}
 		was := restored()
-		a := adopt(was, nil, adoptNodes, seen, adoptNow, adoptFinish)
+		a := adopt(was, nil, adoptNodes, false, seen, adoptNow, adoptFinish)
 		if a.c.Epoch < was.Epoch || a.c.RunGen < was.RunGen {
 			t.Fatalf("went back: %+v", a.c)
 		}
@@ -180,7 +180,7 @@ func TestAdoptKeepsWhatAFailoverLeft(t *testing.T) {
 	for _, r := range []cluster.Replica{{}, {Node: "n2", Since: 1}} {
 		was := restored()
 		was.Replica = r
-		a := adopt(was, nil, adoptNodes, seen, adoptNow, adoptFinish)
+		a := adopt(was, nil, adoptNodes, false, seen, adoptNow, adoptFinish)
 		c := a.c
 		adoptCopies(&c, a.from, seen, adoptNow)
 		if !c.Keeps("n1", 4) || c.Keeps("n2", 5) || c.Replica != (cluster.Replica{Since: c.Epoch}) {

@@ -33,7 +33,8 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 			stored = &m
 		}
 	}
-	a := adopt(c, stored, nodes, seen, now, ctl.finish())
+	givenUp := len(nodes) < st.Nodes().Len()
+	a := adopt(c, stored, nodes, givenUp, seen, now, ctl.finish())
 	if a.c.Adopt {
 		return a.c, nil, false
 	}
@@ -49,7 +50,7 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		record.Explain(&c, cluster.CodeNotFound, record.ClipText("not adopted yet: "+rpcerr.Message(err)))
 		return c, nil, false
 	}
-	a = adopt(newer, stored, nodes, seen, now, ctl.finish())
+	a = adopt(newer, stored, nodes, givenUp, seen, now, ctl.finish())
 	next, found = a.c, a.from.node != ""
 	if newer.SpecGen != c.SpecGen { // the node's record knows better than the migration's where the files are
 		next.Spec = newer.Spec
@@ -74,7 +75,7 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 	}
 	if current || !next.Spec.AllShared() && st.FormatInForce() >= cluster.Format5 && (found || missing) {
 		adoptCopies(&next, a.from, seen, now.UTC())
-		latest := a.from.c.State == cluster.CopyRunning && !a.from.arriving || len(nodes) == st.Nodes().Len()
+		latest := a.from.c.State == cluster.CopyRunning && !a.from.arriving || !givenUp
 		if next.Migration != "" && next.Node == a.m.Target && a.from.c.Epoch == a.m.Epoch+1 && latest {
 			next.KeepBelow = a.m.Epoch // its source's copy has a successor, and no copy is newer than that
 		}

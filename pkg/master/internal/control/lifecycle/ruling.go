@@ -71,7 +71,7 @@ func (a *attempt) began(h holder) bool {
 
 // arrival is the copy that a committed attempt's target shows as staged, although it may run: zero if there is none. unknown says why
 // nobody can tell. complete are the container's other copies.
-func (a *attempt) arrival(c cluster.Container, complete []holder, seen session.Snapshot) (h holder, unknown string) {
+func (a *attempt) arrival(c cluster.Container, complete []holder, givenUp bool, seen session.Snapshot) (h holder, unknown string) {
 	ctid := c.CTID
 	if a == nil || a.aborted() || a.stored == cluster.PhaseDone || slices.ContainsFunc(complete, func(h holder) bool { return h.c.Epoch > a.epoch }) {
 		return h, ""
@@ -87,7 +87,7 @@ func (a *attempt) arrival(c cluster.Container, complete []holder, seen session.S
 		return h, tooOld(a.target)
 	case voted && !a.committed() && mute(a.source):
 		return h, tooOld(a.source)
-	case !staged || !a.committed() && !a.outlasts(c, seen):
+	case !staged || !a.committed() && !(givenUp && a.outlasts(c, seen)):
 		return h, ""
 	}
 	rec, _ := r.RecordOf(ctid, cluster.HeldArriving)
@@ -102,8 +102,8 @@ func (a *attempt) arrival(c cluster.Container, complete []holder, seen session.S
 	return h, ""
 }
 
-// outlasts tells whether the target has voted, and nothing is left of the source: then the commit is made now. Not on shared storage, to which
-// the source may have written after an abort that nobody remembers.
+// outlasts tells whether the target has voted, and nothing is left of the source: then an operator may make the commit. Not on shared
+// storage, to which the source may have written after an abort that nobody remembers.
 func (a *attempt) outlasts(c cluster.Container, seen session.Snapshot) bool {
 	rec, _ := seen.Nodes[a.target].RecordOf(c.CTID, cluster.HeldArriving)
 	if rec.Container == nil || rec.Container.Spec.SharedStorage() != "" || c.Spec.SharedStorage() != "" || a.from.Role != "" || seen.Nodes[a.source] != nil {
