@@ -30,7 +30,7 @@ func TestReplicaFailover(t *testing.T) {
 		{"source dies", "at n1 source.freeze.after: power-off n1\nmigrate db to n2", "n1:stopped n2:runs n3:replica", "n1:kept n2:runs n3:replica", ""},
 		{"target dies", "at n3 target.release.before: power-off n3\nmigrate db to n3", "n1:runs n2:replica", "n1:runs n2:replica", ""},
 		{"target had the replica", "at n2 target.release.after: power-off n2\nmigrate db to n2", "n1:runs n2:stopped n3:replica", "n1:runs n2:kept n3:replica", ""},
-		{"both sides die", "at n3 target.release.before: power-off n1 n3\nmigrate db to n3", "n1:stopped n2:runs", "n1:replica n1:kept n2:runs", ""},
+		{"both sides die", "at n3 target.release.before: power-off n1 n3\nmigrate db to n3", "n1:stopped n2:runs", "n1:replica n1:kept n2:runs n3:kept", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			replicating(t, func(o operator) {
