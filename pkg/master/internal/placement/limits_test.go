@@ -10,7 +10,7 @@ func TestLimitOfContainers(t *testing.T) {
 	limittest.Try(t, "containers of a cluster", func(_ *testing.T, n int64) error {
 		a := &Allocator{taken: taken{slots: numbers{used: map[int]int{}}}}
 		for range n {
-			slot, err := a.freeSlot(nil)
+			slot, err := a.freeSlot(0, func(int) bool { return true })
 			if err != nil {
 				return err
 			}
