@@ -127,3 +127,65 @@ func TestStartWarnsOfFilesThatItCannotRead(t *testing.T) {
 		t.Errorf("the start warns of %q", got)
 	}
 }
+
+func TestNamesThatCannotBeWritten(t *testing.T) {
+	for name, prepare := range map[string]string{"with a record": "true", "without one": "busybox rm /etc/vzcluster-names.json"} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t)
+			h.must(h.r.Sweep(t.Context(), nil))
+			c := h.container("101")
+			h.started(c)
+			h.sh(c.CTID, prepare+"; busybox truncate -s 17M /etc/hosts")
+			c.RunGen, c.Force = c.RunGen+1, true
+			h.must(h.r.Stop(t.Context(), c))
+			run := func(task cluster.Task) cluster.TaskResult {
+				t.Helper()
+				c.Task = task
+				result := h.runTask(t.Context(), c)
+				if result.Error != "" {
+					t.Fatalf("%s: %s", task.Kind, result.Error)
+				}
+				c.CloseTask(result, task.Began)
+				return result
+			}
+			run(cluster.Task{ID: 1, Open: true, Kind: cluster.TaskSnapshot, Snapshot: "s"})
+			c.Spec.Hostname = "renamed"
+			if got := run(cluster.Task{ID: 2, Open: true, Kind: cluster.TaskRestoreSnapshot, Snapshot: "s"}).Warning; !strings.Contains(got, "host name") {
+				t.Errorf("the restore warns of %q", got)
+			}
+			h.rebooted(&c)
+			if got := h.copyOf(c.CTID).Warning.Text; !strings.Contains(got, "host name") {
+				t.Errorf("the start warns of %q", got)
+			}
+			h.sh(c.CTID, ": >/etc/hosts")
+			h.rebooted(&c)
+			if got, warning := h.sh(c.CTID, "cat /etc/hostname"), h.copyOf(c.CTID).Warning.Text; got != "renamed" || warning != "" {
+				t.Errorf("with a short file its name is %q, and the start warns of %q", got, warning)
+			}
+		})
+	}
+}
+
+func TestStartWarnsOfOutdatedNames(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	h.sh(c.CTID, "busybox truncate -s 17M /etc/hosts")
+	c.Spec.Hostname = "renamed"
+	h.rebooted(&c)
+	if got := h.copyOf(c.CTID).Warning.Text; !strings.Contains(got, "/etc/hosts is larger") {
+		t.Errorf("the start warns of %q", got)
+	}
+}
+
+func TestApplicationStartsWithoutItsAccounts(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	c.Spec.Application, c.Spec.Command = true, []string{"sleep", "1000"}
+	h.started(c)
+	h.sh(c.CTID, `for i in $(seq 20000); do echo "student$i:x:$i:100:Student Number $i:/home/student$i:/bin/sh"; done >>/etc/passwd`)
+	h.rebooted(&c)
+	if got := h.copyOf(c.CTID).Warning.Text; !strings.Contains(got, "/etc/passwd") || !strings.Contains(got, "groups") {
+		t.Errorf("the start warns of %q", got)
+	}
+}

@@ -29,6 +29,8 @@ type Files interface {
 	Stat(name string) fs.FileInfo
 	// Read returns the text of a small file; empty if there is none.
 	Read(name string) string
+	// TryRead is Read for a file that can be done without.
+	TryRead(name string) (string, error)
 }
 
 // ImageOf returns the configuration that a root was made with. One from a plain template has none.
@@ -61,6 +63,7 @@ type Process struct {
 	Dir       string
 	UID, GID  int
 	Groups    []int
+	Warning   string // for whoever starts it
 }
 
 // Resolve says what a container runs, or why it cannot.
@@ -73,11 +76,11 @@ func Resolve(spec cluster.Spec, image cluster.Image, root Files) (Process, error
 	if _, err := cluster.ParseSignal(cmp.Or(s.StopSignal, "TERM")); err != nil {
 		return p, fmt.Errorf("its image's stop signal, %.80q, is unknown; give --stop-signal", s.StopSignal)
 	}
-	who, err := userOf(s, root)
+	who, warning, err := userOf(s, root)
 	if err != nil {
 		return p, err
 	}
-	p.UID, p.GID, p.Groups = who.Uid, who.Gid, who.Sgids
+	p.UID, p.GID, p.Groups, p.Warning = who.Uid, who.Gid, who.Sgids, warning
 	p.Groups = slices.DeleteFunc(p.Groups, func(id int) bool { return id < 0 || id >= cluster.IDRange }) // no file of it has such a group
 	if info := root.Stat(p.Dir); info != nil && !info.IsDir() && !spec.Mounts(p.Dir) {
 		return p, fmt.Errorf("its working directory, %.200q, is a file; give another --workdir", p.Dir)
@@ -100,15 +103,23 @@ func Resolve(spec cluster.Spec, image cluster.Image, root Files) (Process, error
 	return p, nil
 }
 
-func userOf(s cluster.Image, root Files) (user.ExecUser, error) {
-	who, err := user.GetExecUser(s.User, &user.ExecUser{}, strings.NewReader(root.Read("/etc/passwd")), strings.NewReader(root.Read("/etc/group")))
+// userOf goes on without a file of accounts that cannot be read: only a running guest can correct that.
+func userOf(s cluster.Image, root Files) (_ user.ExecUser, warning string, err error) {
+	users, usersErr := root.TryRead("/etc/passwd")
+	groups, groupsErr := root.TryRead("/etc/group")
+	unread := cmp.Or(usersErr, groupsErr)
+	who, err := user.GetExecUser(s.User, &user.ExecUser{}, strings.NewReader(users), strings.NewReader(groups))
 	switch {
+	case err != nil && unread != nil:
+		return user.ExecUser{}, "", fmt.Errorf("its user, %.80q, cannot be looked up (%w); to start it, give --user a number, or UID:GID", s.User, unread)
 	case err != nil:
-		return user.ExecUser{}, fmt.Errorf("its user, %.80q, is not in the image's /etc/passwd and /etc/group; give --user a name from there, or a number", s.User)
+		return user.ExecUser{}, "", fmt.Errorf("its user, %.80q, is not in the image's /etc/passwd and /etc/group; give --user a name from there, or a number", s.User)
 	case max(who.Uid, who.Gid) >= cluster.IDRange:
-		return user.ExecUser{}, fmt.Errorf("its user, %.80q, has an ID above %d; give another --user", s.User, cluster.IDRange-1)
+		return user.ExecUser{}, "", fmt.Errorf("its user, %.80q, has an ID above %d; give another --user", s.User, cluster.IDRange-1)
+	case unread != nil:
+		warning = fmt.Sprintf("its program runs as %d:%d without supplementary groups, since its accounts cannot be read: %v", who.Uid, who.Gid, unread)
 	}
-	return *who, nil
+	return *who, warning, nil
 }
 
 func isPath(variable string) bool { return cluster.EnvName(variable) == "PATH" }

@@ -116,3 +116,5 @@ func (o *outline) Stat(name string) fs.FileInfo {
 }
 
 func (o *outline) Read(name string) string { return o.texts[o.resolve(name)] }
+
+func (o *outline) TryRead(name string) (string, error) { return o.Read(name), nil }

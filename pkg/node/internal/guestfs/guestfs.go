@@ -146,6 +146,15 @@ func (f *Root) Read(name string) string {
 	return text
 }
 
+// TryRead is [Root.Read] for a caller that can do without the file: it gets the error, and the [Within] goes on.
+func (f *Root) TryRead(name string) (string, error) {
+	text, _, err := f.load(name, maxFile)
+	if err != nil {
+		return "", fmt.Errorf("%.200q: %w", name, err)
+	}
+	return text, nil
+}
+
 // Peek is [Root.Read] for a search among files that may be anything, such as programs. One that cannot be read counts as empty too.
 func (f *Root) Peek(name string) string { return f.PeekUpTo(name, maxFile) }
 

@@ -124,7 +124,8 @@ func (w Writer) Write(dir string, c cluster.Container) error {
 	return writeNameFiles(root, c.IDBase, n, files, false)
 }
 
-// Update changes the lines of those files whose parameters have changed. before counts for a root without a [namesFile].
+// Update changes the lines of those files whose parameters have changed. before counts for a root without a [namesFile], which gets one
+// even if the change fails: a later call, which may not know before, then makes the change.
 func (w Writer) Update(dir string, before, c cluster.Container) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -134,9 +135,19 @@ func (w Writer) Update(dir string, before, c cluster.Container) error {
 	var old names
 	if text, _ := readRooted(root, namesFile); json.Unmarshal([]byte(text), &old) != nil {
 		old = w.namesOf(before)
-	} else if text, _ := readRooted(root, networksFile); json.Unmarshal([]byte(text), &old.ofNetworks) != nil {
+		if err = w.change(root, old, c); err != nil && writeNameFiles(root, c.IDBase, old, map[string]string{}, true) != nil {
+			return fmt.Errorf("%w; no start will make this change, so edit the guest's files", err)
+		}
+		return err
+	}
+	if text, _ := readRooted(root, networksFile); json.Unmarshal([]byte(text), &old.ofNetworks) != nil {
 		old.ofNetworks = ofNetworks{}
 	}
+	return w.change(root, old, c)
+}
+
+// change brings files that were written for old to c's names.
+func (w Writer) change(root *os.Root, old names, c cluster.Container) error {
 	n, files := w.namesOf(c), map[string]string{}
 	if n.Hostname != old.Hostname {
 		files["etc/hostname"] = n.Hostname + "\n"

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -152,5 +153,32 @@ func TestUpdateKeepsOwnersAndIsWhole(t *testing.T) {
 	var st unix.Stat_t
 	if err := errors.Join(os.RemoveAll(obstacle), w.Update(root, one, two), unix.Stat(file, &st)); err != nil || st.Uid != 7 || st.Gid != 8 || st.Mode&0o777 != 0o664 {
 		t.Errorf("%d:%d, %o, %v", st.Uid, st.Gid, st.Mode, err)
+	}
+}
+
+func TestLimits(t *testing.T) {
+	limittest.Try(t, "size of `/etc/hosts` or `/etc/resolv.conf` for a change of names", func(t *testing.T, n int64) error {
+		dir := t.TempDir()
+		if err := os.WriteFile(dir+"/hosts", make([]byte, n), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer root.Close()
+		_, err = readRooted(root, "hosts")
+		return err
+	})
+}
+
+func TestUpdateSaysWhenNoLaterOneCatchesUp(t *testing.T) {
+	root := t.TempDir()
+	if err := os.MkdirAll(root+"/"+namesFile+temporary+"/x", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	err := Writer{}.Update(root, cluster.Container{CTID: "101"}, cluster.Container{CTID: "102"})
+	if err == nil || !strings.Contains(err.Error(), "no start will") {
+		t.Error(err)
 	}
 }

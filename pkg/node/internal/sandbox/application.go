@@ -29,7 +29,9 @@ func (r app) setUp(_ context.Context, b *Box) error {
 	if err != nil {
 		return err
 	}
-	b.app = &p
+	if b.app = &p; p.Warning != "" {
+		b.warn(p.Warning)
+	}
 	return os.Chmod(filepath.Join(b.DeviceDir(), devdir.Console), 0o666) // any user opens it as /dev/stdout
 }
 

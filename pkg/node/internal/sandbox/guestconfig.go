@@ -30,7 +30,7 @@ func (r guestConfig) attach(_ context.Context, b *Box) error {
 		return nil
 	}
 	if err := r.names.Update(r.MountPoint(b.CTID), b.Container, b.Container); err != nil { // a network's --dns may have changed
-		r.log.Warn("the guest may have outdated name servers", "ctid", b.CTID, "err", err)
+		b.warn("it may keep its former host name, addresses or name servers in /etc: " + err.Error())
 	}
 	if _, err := guestnet.Configure(b.rootInside(), b.IDBase, r.plan(b)); err != nil { // a full disk must not keep it from starting
 		r.log.Warn("the guest's network managers may take its addresses away", "ctid", b.CTID, "err", err)

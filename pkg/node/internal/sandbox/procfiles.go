@@ -17,7 +17,7 @@ type procFiles struct{ base }
 func (r procFiles) attach(ctx context.Context, b *Box) error {
 	if r.lxcfs != nil && !b.restored() {
 		if err := r.lxcfs.Mount(ctx, b.Init); err != nil {
-			r.log.Warn("the container sees the host's values in /proc", "ctid", b.CTID, "err", err)
+			b.warn("it sees the host's values in /proc: " + err.Error())
 		}
 	}
 	return nil

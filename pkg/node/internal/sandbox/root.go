@@ -39,7 +39,7 @@ func (r root) setUp(ctx context.Context, b *Box) (err error) {
 	case b.Mode == Trial && b.standIn == "":
 		return os.NewSyscallError("make the root read-only", unix.MountSetattr(unix.AT_FDCWD, at, 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}))
 	case b.Mode == Boot:
-		if err := r.names.Update(at, b.Container, b.Container); err != nil { // a full disk must not keep it from starting
+		if err := r.names.Update(at, b.Container, b.Container); err != nil { // guestConfig tries again, and warns
 			r.log.Warn("the guest's host name and DNS files are out of date", "ctid", b.CTID, "err", err)
 		}
 	}

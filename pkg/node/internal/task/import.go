@@ -143,7 +143,11 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 	if root == "" || t.c.Task.Memory { // saved processes need the files as they were, and get the names when they run
 		return nil
 	}
-	return t.boxes.Names().Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c)
+	// Only a running guest can make room or shorten a file, and each start tries again.
+	if err := t.boxes.Names().Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c); err != nil {
+		t.warn("it may keep the host name, addresses or name servers of its original in /etc, until that is corrected in the guest: " + err.Error())
+	}
+	return nil
 }
 
 // fillTarget is a volume that is about to be written.
