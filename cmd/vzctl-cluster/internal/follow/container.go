@@ -2,7 +2,6 @@
 package follow
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,9 +44,13 @@ func Gone(ctx context.Context, a *app.Invocation, o *app.Order, c *cluster.Conta
 	return err
 }
 
-// WarnOmitted tells the creator of a container which attributes its storage could not hold.
+// WarnOmitted tells the creator of a container which attributes its storage could not hold, and what its task has warned of.
 func WarnOmitted(a *app.Invocation, d lookup.ContainerDoc) {
-	if text := cmp.Or(d.Omitted, d.Task.Warning); text != "" {
+	text := d.Task.Warning
+	if !strings.Contains(text, d.Omitted) {
+		text = strings.TrimSuffix(d.Omitted+"; "+text, "; ")
+	}
+	if text != "" {
 		a.Warn("container %s: %s", cli.Title(&d.Container), text)
 	}
 }
