@@ -75,6 +75,25 @@ func testKilled(s site) {
 	})
 }
 
+// The memory is used up before its processes run, and they die with the agent.
+func testKilledInResume(s site) {
+	s.small("web")
+	s.run(0, "snapshot create web a --memory")
+	s.run(0, "suspend web")
+	for _, command := range []string{"resume web", "snapshot restore web a --yes"} {
+		trap, said := s.trap("n1", failpoint.HostResume.After(), failpoint.Kill), make(chan harness.Result, 1)
+		go func() {
+			r, _ := s.CLI(s.ctx, strings.Fields(command)...)
+			said <- r
+		}()
+		harness.Check(s.t, trap.Wait(s.ctx))
+		s.revive("n1")
+		s.contains((<-said).Stderr, "booted from its disk")
+		s.holds("web", "one", "none")
+		s.equal("the warning after "+command, s.record("web").Warning.Diagnostic.Code, cluster.CodeMemoryLost)
+	}
+}
+
 // Wherever the swap of the roots is interrupted, the next agent finishes it.
 func testKilledInRestore(s site, layout []string) {
 	ctid := s.small("web", layout...)

@@ -237,6 +237,7 @@ func TestOwnDisks(t *testing.T) {
 	s.test("BadArchives", testBadArchives)
 	s.test("DamagedSnapshots", testDamagedSnapshots)
 	s.test("Killed", testKilled)
+	s.test("KilledInResume", testKilledInResume)
 	s.test("Blockers", testBlockers)
 	s.test("HolesInMemory", testHolesInMemory)
 	s.test("ChangedDevices", testChangedDevices)

@@ -2,6 +2,7 @@ package fidelity
 
 import (
 	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -95,6 +96,8 @@ func TestOthersReplaceFilesInBindMounts(t *testing.T) {
 	appendTo(t, dir+"/sleep")
 	says(g.fails("resume", g.name), `"/host/sleep", which was rewritten`)
 	harness.Check(t, os.Truncate(dir+"/sleep", program.Size()))
+	says(g.fails("resume", g.name), `"/host/sleep", which was rewritten`)
+	harness.Check(t, os.Chtimes(dir+"/sleep", time.Time{}, program.ModTime()))
 	g.must("resume", g.name)
 	says(g.sh("cat /proc/$(cat /pid)/fd/3"), "old")
 }
@@ -146,9 +149,75 @@ func TestSnapshotBesideABindMount(t *testing.T) {
 	}
 	g.says(g.sh("cat /dev/shm/state"), "precious")
 
+	harness.Check(t, os.Chmod(dir+"/fifo", 0o600))
 	r, err := c.CLI(t.Context(), restore...)
 	if err != nil || r.Code != 0 || !strings.Contains(r.Stderr, "the bind mount /host") {
 		t.Errorf("with the files as they were: %+v, %v", r, err)
 	}
+	g.finish("uses_bind_mount")
+}
+
+// touch changes a file's modification time.
+func touch(t *testing.T, name string) (undo func()) {
+	was, err := os.Stat(name)
+	harness.Check(t, errors.Join(err, os.Chtimes(name, time.Time{}, time.Now())))
+	return func() { harness.Check(t, os.Chtimes(name, time.Time{}, was.ModTime())) }
+}
+
+// A suspended container has no locks, and nobody listens on its sockets.
+func TestSuspensionBesideABindMount(t *testing.T) {
+	dir := t.TempDir()
+	g := newGuest(t, "--bind="+dir+":/host")
+	g.start("uses_bind_mount")
+	g.must("suspend", g.name)
+	for _, name := range []string{"locked", "locked-by-mapping"} {
+		undo := touch(t, dir+"/"+name)
+		g.says(g.fails("resume", g.name), `"/host/`+name+`", which has changed`, "stop --force")
+		undo()
+	}
+	touch(t, dir+"/journal")
+	g.must("resume", g.name)
+	g.finish("uses_bind_mount")
+}
+
+func TestOthersTakeASocketsNameInABindMount(t *testing.T) {
+	dir := t.TempDir()
+	g, name := newGuest(t, "--bind="+dir+":/host"), dir+"/sockets/s"
+	g.start("uses_bind_mount")
+	g.must("suspend", g.name)
+	harness.Check(t, errors.Join(os.Remove(name), os.WriteFile(name, nil, 0o600)))
+	g.says(g.fails("resume", g.name), `"/host/sockets/s"`)
+	harness.Check(t, os.Remove(name))
+	server, err := net.ListenUnix("unix", &net.UnixAddr{Name: name})
+	harness.Check(t, err)
+	defer server.Close()
+	g.says(g.fails("resume", g.name), `"/host/sockets/s"`)
+	server.SetUnlinkOnClose(false)
+	harness.Check(t, server.Close())
+	g.must("resume", g.name)
+	g.finish("uses_bind_mount")
+}
+
+// Earlier agents record nothing about bind mounts, and neither do those beside one.
+func TestSnapshotWithoutARecordOfItsBindMounts(t *testing.T) {
+	dir := t.TempDir()
+	g := newGuest(t, "--bind="+dir+":/host")
+	g.start("uses_bind_mount")
+	t.Run("save", func(t *testing.T) {
+		without(t, "bound-files")
+		g.must("snapshot", "create", g.name, "s", "--memory")
+	})
+	g.sh("echo precious >/dev/shm/state")
+	restore := []string{"snapshot", "restore", g.name, "s", "--yes"}
+	for _, name := range []string{"journal", "locked", "mapped"} {
+		undo := touch(t, dir+"/"+name)
+		g.says(g.fails(restore...), `"/host/`+name+`", which has changed since the snapshot`, "--no-memory")
+		undo()
+	}
+	harness.Check(t, os.Truncate(dir+"/read", 1))
+	g.says(g.fails(restore...), `"/host/read", which has another size`, "--no-memory")
+	harness.Check(t, os.Truncate(dir+"/read", 0))
+	g.says(g.sh("cat /dev/shm/state"), "precious")
+	g.must(restore...)
 	g.finish("uses_bind_mount")
 }

@@ -39,4 +39,7 @@ func TestPendingParametersStayPending(t *testing.T) {
 	if got := g.sh(look); got != want {
 		t.Errorf("exec has %s, and had %s", got, want)
 	}
+	g.must("snapshot", "create", g.name, "s", "--memory")
+	g.must("set", g.name, "--nesting", "no")
+	g.must("snapshot", "restore", g.name, "s", "--yes")
 }
