@@ -185,8 +185,6 @@ func TestOthersTakeASocketsNameInABindMount(t *testing.T) {
 	g, name := newGuest(t, "--bind="+dir+":/host"), dir+"/sockets/s"
 	g.start("uses_bind_mount")
 	g.must("suspend", g.name)
-	harness.Check(t, errors.Join(os.Remove(name), os.WriteFile(name, nil, 0o600)))
-	g.says(g.fails("resume", g.name), `"/host/sockets/s"`)
 	harness.Check(t, os.Remove(name))
 	server, err := net.ListenUnix("unix", &net.UnixAddr{Name: name})
 	harness.Check(t, err)

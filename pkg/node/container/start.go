@@ -97,9 +97,9 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container, rec *Recor
 		return errors.Join(err, r.boxes.Clean(c.CTID))
 	}
 	if err := r.copies.CheckListed(c); err != nil {
-		warning = strings.TrimSuffix(err.Error()+"; "+warning, "; ")
+		warning.Text = strings.TrimSuffix(err.Error()+"; "+warning.Text, "; ")
 	}
-	r.warn(ctx, rec, c.RunGen, cluster.CodeGuestLimited, warning)
+	r.warn(ctx, rec, c.RunGen, warning.Diagnostic.Code, warning.Text)
 	r.log.Info("container started", "ctid", c.CTID, "epoch", c.Epoch, "run_gen", c.RunGen)
 	return nil
 }

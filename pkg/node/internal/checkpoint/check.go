@@ -123,19 +123,40 @@ func (e *Engine) TryImages(c cluster.Container, images, scratch string) error {
 	return err
 }
 
-// CheckSaved tells why the processes of a snapshot with this [carry.Image] can no longer be restored. The container may run.
-func (e *Engine) CheckSaved(c cluster.Container, image []byte) error {
+// SavedCheckReads tells whether [Engine.SavedCheck] needs the image of this name.
+func SavedCheckReads(name string) bool { return name == carry.Image || files.IsBoundImage(name) }
+
+// SavedCheck returns a function that tells why the processes of a snapshot can no longer be restored. The container may run.
+// The function does not need the images any more.
+func (e *Engine) SavedCheck(c cluster.Container, images string) (func() error, error) {
 	bound := new(files.Bound)
 	units := slices.DeleteFunc(e.units(nil), func(u carry.Unit) bool { return u.Name() == bound.Name() })
-	g := &carry.Guest{Container: c, Features: criu.Features(e.cfg.CRIU)}
+	guest := func() *carry.Guest { return &carry.Guest{Container: c, Features: criu.Features(e.cfg.CRIU)} }
+	g := guest()
 	defer g.Close()
-	if err := carry.Decode(g, append(units, bound), image); err != nil {
-		return err
+	image, err := os.ReadFile(filepath.Join(images, carry.Image))
+	if err == nil {
+		err = carry.Decode(g, append(units, bound), image)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
 	}
 	if len(bound.Dirs) > 0 && !bound.Snapshot { // nor would CRIU compare their sizes
-		return errors.New("its processes hold files in bind mounts, and the snapshot does not tell whether those have changed")
+		return nil, errors.New("its processes hold files in bind mounts, and the snapshot does not tell whether those have changed")
 	}
-	return bound.Restore(g, carry.Mounted)
+	compare := bound.Compare
+	if !bound.Snapshot && len(c.Spec.Binds) > 0 { // it was saved without the unit
+		imaged, err := files.ReadBoundImages(images, c.Spec.Binds)
+		if err != nil {
+			return nil, err
+		}
+		compare = imaged.Compare
+	}
+	return func() error {
+		g := guest()
+		defer g.Close()
+		return compare(g)
+	}, nil
 }
 
 func checkImages(b *sandbox.Box, dir string) error {

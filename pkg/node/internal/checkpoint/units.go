@@ -33,6 +33,7 @@ import (
 
 // units returns new units for one dump, restore or check, in the order in which they run.
 func (e *Engine) units(b *sandbox.Box) []carry.Unit {
+	mappedLocks := new(files.MappedLocks)
 	return withoutTurnedOff([]carry.Unit{
 		counts.Unit{Tasks: func() int { return pidsOf(b) }},
 		resourceUnit{b},
@@ -86,10 +87,10 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&files.Inodes{},
 		&files.Listings{},
 		&files.ServiceDirs{},
-		&files.MappedLocks{},
+		mappedLocks,
 		&files.Locks{},
 		&files.Unlinked{},
-		&files.Bound{}, // after Unlinked, which renames files in the images
+		files.NewBound(mappedLocks), // after Unlinked, which renames files in the images
 		files.NFSAccess{},
 		&files.UnnamedAttributes{},
 		&files.Tmpfs{},

@@ -49,6 +49,16 @@ func (nesting) attach(_ context.Context, b *Box) error {
 // startedNesting tells by the status of an unprivileged container's init how it was started, whatever the spec says by now.
 func startedNesting(status string) bool { return proc.Mask(status, "CapBnd")&(1<<unix.CAP_MKNOD) != 0 }
 
+// StartedWithoutNesting is false also where that is not known, as for a container that does not run.
+func (h *Host) StartedWithoutNesting(ctid string) bool {
+	_, _, pid, err := h.Running(ctid)
+	if err != nil || pid == 0 {
+		return false
+	}
+	status, err := proc.Read(pid, "status")
+	return err == nil && !startedNesting(status)
+}
+
 func (nesting) blockers(_ *Box, g *carry.Guest) ([]cluster.Blocker, error) {
 	all, err := g.Processes()
 	if err != nil || len(all) == 0 || g.IDBase() == 0 || !startedNesting(all[0].Status) {

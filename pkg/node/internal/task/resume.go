@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/vzcluster/vzcluster/pkg/backup"
@@ -21,16 +22,20 @@ import (
 func resumedFile(id uint64) string { return fmt.Sprintf("%d.resumed", id) }
 
 // BootOrResume makes the container's processes: those that it was suspended with, or a new init.
-func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) (warning string, err error) {
+func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) (warning cluster.Warning, err error) {
+	warning.Diagnostic.Code = cluster.CodeGuestLimited
 	if !c.IsSuspended() {
-		return r.boxes.Boot(ctx, c)
+		warning.Text, err = r.boxes.Boot(ctx, c)
+		return warning, err
 	}
 	if r.hasSnapshotFile(c, resumedFile(c.Suspended.ID)) {
-		r.log.Warn("the container's processes were resumed before and have ended; it boots", "ctid", c.CTID)
-		return r.boxes.Boot(ctx, c)
+		text, err := r.boxes.Boot(ctx, c)
+		warning.Text = strings.TrimSuffix("its saved memory is lost: its processes ended during or right after the resume, so it was booted from its disk; "+text, "; ")
+		warning.Diagnostic.Code = cluster.CodeMemoryLost
+		return warning, err
 	}
-	if warning, err = r.resumeSuspended(ctx, c); err != nil {
-		return "", fmt.Errorf("resume: %w; %sto discard its memory and boot it instead, run 'stop --force %s' and start it", err, r.resumeAgain(c, err), c.CTID)
+	if warning.Text, err = r.resumeSuspended(ctx, c); err != nil {
+		return warning, fmt.Errorf("resume: %w; %sto discard its memory and boot it instead, run 'stop --force %s' and start it", err, r.resumeAgain(c, err), c.CTID)
 	}
 	return warning, nil
 }

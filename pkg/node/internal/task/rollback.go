@@ -10,12 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/swap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -40,10 +41,10 @@ func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 	if err := t.refuseDataLoss(ctx); err != nil {
 		return err
 	}
-	var carried []byte
+	check := func() error { return nil }
 	if c.Task.Memory {
 		var err error
-		if carried, err = t.linkMemory(ctx, snap); err != nil {
+		if check, err = t.linkMemory(ctx, snap); err != nil {
 			return err
 		}
 		t.warnOfBinds()
@@ -52,7 +53,7 @@ func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 		if err := t.readSnapshot(snap, read); err != nil {
 			return err
 		}
-		return t.checkSaved(carried) // the container has run meanwhile
+		return filesOnly(check()) // the container has run meanwhile
 	})
 }
 
@@ -66,15 +67,12 @@ func (t *taskRun) warnOfBinds() {
 	}
 }
 
-// checkSaved takes the [carry.Image] of a snapshot's memory, if it has one.
-func (t *taskRun) checkSaved(carried []byte) error {
-	if carried == nil {
+// filesOnly adds the way out to the reason why a snapshot's memory cannot be restored, if there is one.
+func filesOnly(why error) error {
+	if why == nil {
 		return nil
 	}
-	if err := t.checkpoints.CheckSaved(t.c, carried); err != nil {
-		return fmt.Errorf("%w; --no-memory restores only its files", err)
-	}
-	return nil
+	return fmt.Errorf("%w; --no-memory restores only its files", why)
 }
 
 // opener gives read the files of a snapshot or a backup.
@@ -119,21 +117,24 @@ var (
 )
 
 // linkMemory verifies a snapshot's memory archive, and gives it the second name under which the next start consumes it.
-// It returns the archive's [carry.Image].
-func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) (carried []byte, err error) {
-	name := cluster.MemoryFile(snap.ID)
+// It returns the archive's [checkpoint.Engine.SavedCheck].
+func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) (check func() error, err error) {
+	name, images := cluster.MemoryFile(snap.ID), t.imagesDir()
+	if err := errors.Join(os.MkdirAll(t.dir, 0o700), sys.EmptyDir(images)); err != nil {
+		return nil, err
+	}
 	progress := func(done, total uint64) { t.Progress("verifying memory", done, total) }
 	err = t.readSnapshotFile(t.c, name, progress, func(in *backup.Reader) error {
 		if err := t.canResume(ctx, t.c, in.Manifest); err != nil {
-			return fmt.Errorf("%w; --no-memory restores only its files", err)
+			return filesOnly(err)
 		}
 		for ctx.Err() == nil {
 			h, err := in.Next(backup.MemoryTree)
 			if err == io.EOF {
 				return nil
 			}
-			if err == nil && filepath.Base(h.Name) == carry.Image {
-				carried, err = io.ReadAll(in)
+			if err == nil && checkpoint.SavedCheckReads(filepath.Base(h.Name)) {
+				err = writeImage(filepath.Join(images, filepath.Base(h.Name)), in, h.ModTime)
 			}
 			if err != nil {
 				return err
@@ -141,11 +142,14 @@ func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) (carrie
 		}
 		return ctx.Err()
 	})
-	if err == nil {
-		err = t.checkSaved(carried)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if check, err = t.checkpoints.SavedCheck(t.c, images); err == nil {
+		err = check()
+	}
+	if err != nil {
+		return nil, filesOnly(err)
 	}
 	dir, err := t.snapshotDir(t.c)
 	if err != nil {
@@ -156,7 +160,16 @@ func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) (carrie
 		return nil, err
 	}
 	t.result.Bytes = uint64(sys.FileSize(link))
-	return carried, durable.SyncDir(dir)
+	return check, durable.SyncDir(dir)
+}
+
+func writeImage(name string, from io.Reader, modified time.Time) error {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, from)
+	return errors.Join(err, f.Close(), os.Chtimes(name, time.Time{}, modified))
 }
 
 // swapDir is where a volume of a snapshot is unpacked: on the file system of the container's own.

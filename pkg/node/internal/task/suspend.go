@@ -133,6 +133,7 @@ func (t *taskRun) packMemory(ctx context.Context, before func() error) error {
 		return err
 	}
 	m := backup.ManifestOf(t.c)
+	m.Spec.Nesting = m.Spec.Nesting && !t.boxes.StartedWithoutNesting(t.c.CTID) // it may be set only for the next start
 	m.Host = savedHost(info.Features, t.boxes.AgentsFormat())
 	var total uint64
 	all, _ := os.ReadDir(t.imagesDir()) // only for the progress

@@ -31,11 +31,18 @@ type Bound struct {
 	Saved bool
 	// Snapshot: the container runs on after that. What it writes there meanwhile is not rolled back with its memory.
 	Snapshot bool
+
+	mapped *MappedLocks
 }
+
+// NewBound takes the unit that knows the locks without a descriptor.
+func NewBound(mapped *MappedLocks) *Bound { return &Bound{mapped: mapped} }
 
 type boundDir struct {
 	Inode hostpath.Inode
 	Files map[string]boundFile // by their paths in it
+	// Sockets are the paths to which saved processes have bound sockets.
+	Sockets []string
 }
 
 type boundFile struct {
@@ -45,7 +52,7 @@ type boundFile struct {
 	Modified unix.Timespec
 	Code     bool // it is mapped as executable
 	ByName   bool // another may take its place: it is only open for appending, as a log is, or see [neededPlaces]
-	Owned    bool // in a snapshot: it is locked, or open or mapped for writing other than appending
+	Owned    bool // in saved memory: it is locked. In a snapshot also: it is open or mapped for writing other than appending
 }
 
 // Name implements [carry.Unit].
@@ -69,36 +76,43 @@ func (u *Bound) Dumped(g *carry.Guest, images string) error {
 	if err != nil {
 		return err
 	}
-	deleted := map[uint32]bool{} // the restore makes those
-	if remaps, err := criuimg.Open(filepath.Join(images, "remap-fpath.img"), &remap.RemapFilePathEntry{}); err == nil {
-		for _, r := range remaps.Entries {
-			deleted[r.GetOrigId()] = true
-		}
-	} else if !errors.Is(err, os.ErrNotExist) {
+	deleted, err := deletedFiles(images)
+	if err != nil {
 		return err
 	}
 	all := slices.Concat(tables...)
 	bound, places := boundMounts(all, g.Container.Spec.Binds), map[sighting]place{}
+	var needed, sockets []place
+	if u.Saved {
+		if needed, sockets, err = neededPlaces(images, all, bound); err != nil {
+			return err
+		}
+	}
+	if !u.Snapshot { // a failed resume harms nothing
+		needed = nil
+	}
 	read, written := map[place]bool{}, map[place]bool{}
 	err = criuimg.Edit(filepath.Join(images, "files.img"), criuimg.RegularFile, &regfile.RegFileEntry{}, func(f *regfile.RegFileEntry) bool {
 		m, ok := bound[uint32(f.GetMntId())]
-		if kind := f.GetMode() & unix.S_IFMT; !ok || deleted[f.GetId()] || kind != unix.S_IFREG && kind != unix.S_IFDIR {
+		switch kind := f.GetMode() & unix.S_IFMT; {
+		case !ok, deleted[f.GetId()]:
+			return false
+		case kind == unix.S_IFIFO && u.Snapshot: // it is among the needed, whose types are compared
+			f.Mode = nil
+			return true
+		case kind != unix.S_IFREG && kind != unix.S_IFDIR:
 			return false
 		}
 		name := path.Join("/", f.GetName())
 		at := m.place(name)
 		places[sighting{uint64(f.GetMntId()), name}] = at
-		if f.GetFlags()&(unix.O_ACCMODE|unix.O_APPEND) != unix.O_WRONLY|unix.O_APPEND {
+		if !onlyAppends(f) {
 			read[at], written[at] = true, written[at] || f.GetFlags()&unix.O_ACCMODE != unix.O_RDONLY
 		}
 		f.Size, f.Mode = nil, nil
 		return true
 	})
-	var needed []place
-	if err == nil && u.Snapshot {
-		needed, err = neededPlaces(images, all, bound)
-	}
-	if u.Dirs = nil; err != nil || len(places)+len(needed) == 0 {
+	if u.Dirs = nil; err != nil || len(places)+len(needed)+len(sockets) == 0 {
 		return err
 	}
 	held, err := u.heldFiles(g, places)
@@ -106,13 +120,16 @@ func (u *Bound) Dumped(g *carry.Guest, images string) error {
 		return err
 	}
 	u.Dirs = map[string]*boundDir{}
-	for _, at := range slices.AppendSeq(slices.Clone(needed), maps.Values(places)) {
+	for _, at := range slices.AppendSeq(slices.Concat(needed, sockets), maps.Values(places)) {
 		if u.Dirs[at.point] == nil {
 			u.Dirs[at.point] = &boundDir{Files: map[string]boundFile{}}
 		}
 	}
 	for _, at := range places {
 		u.Dirs[at.point].Files[at.name] = boundFile{}
+	}
+	for _, at := range sockets {
+		u.Dirs[at.point].Sockets = append(u.Dirs[at.point].Sockets, at.name)
 	}
 	return u.eachDir(g, func(b cluster.Bind, d *boundDir, root int, inode hostpath.Inode) (err error) {
 		d.Inode = inode
@@ -138,6 +155,20 @@ func (u *Bound) Dumped(g *carry.Guest, images string) error {
 		}
 		return nil
 	})
+}
+
+func onlyAppends(f *regfile.RegFileEntry) bool {
+	return f.GetFlags()&(unix.O_ACCMODE|unix.O_APPEND) == unix.O_WRONLY|unix.O_APPEND
+}
+
+// deletedFiles has the IDs of the files that the restore makes.
+func deletedFiles(images string) (map[uint32]bool, error) {
+	remaps, err := optionalImage(filepath.Join(images, "remap-fpath.img"), &remap.RemapFilePathEntry{})
+	deleted := map[uint32]bool{}
+	for _, r := range remaps {
+		deleted[r.GetOrigId()] = true
+	}
+	return deleted, err
 }
 
 // boundMount is a mount that shows a bind mount, or a part of one.
@@ -204,7 +235,7 @@ func (u *Bound) heldFiles(g *carry.Guest, places map[sighting]place) (map[place]
 	}
 	err := g.EachFile("/", func(open carry.File) error {
 		return note(open.Path(), open.Link, func(f *boundFile, _ place) error {
-			f.Owned = f.Owned || u.Snapshot && open.HasLock()
+			f.Owned = f.Owned || u.Saved && open.HasLock()
 			return nil
 		})
 	})
@@ -233,6 +264,7 @@ func (u *Bound) heldFiles(g *carry.Guest, places map[sighting]place) (map[place]
 			link := p.Proc(m.Link())
 			err := note(link, m.Path, func(f *boundFile, at place) error {
 				f.Code = f.Code || m.Permissions[2] == 'x'
+				f.Owned = f.Owned || u.Saved && u.mapped.AnyMapping(func(pid int, start, _ uint64) bool { return pid == p.PID && start == uint64(m.Start) })
 				if !u.Snapshot || !m.Shared() || m.Permissions[1] != 'w' || flushed[at] {
 					return nil
 				}
@@ -327,35 +359,50 @@ func (u *Bound) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Mounted && stage != carry.Held {
 		return nil
 	}
+	if err := u.Compare(g); err != nil || stage != carry.Mounted {
+		return err
+	}
+	return u.checkSockets(g)
+}
+
+// Compare tells why the processes cannot go on with the files as they are now. The container may run.
+func (u *Bound) Compare(g *carry.Guest) error {
 	return u.eachDir(g, func(b cluster.Bind, d *boundDir, root int, inode hostpath.Inode) error {
 		for name, was := range d.Files {
 			is, err := lookUpBound(g, root, name)
 			how := "removed"
 			if err == nil {
-				how = was.changeTo(is, d.Inode, inode)
+				how = was.changeTo(is, d.Inode, inode, u.Saved)
 			} else if !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTDIR) {
 				return fmt.Errorf("a file in the bind mount %s: %w", b.MountPoint, err)
 			}
-			if how == "" && was.Owned && !was.looksLike(is) {
-				return fmt.Errorf("a process has locked or writes to %q, which has changed since the snapshot: a bind mount is not rolled back, and the process would damage it",
-					path.Join(b.MountPoint, name))
-			}
-			if how != "" {
-				return fmt.Errorf("a process holds %q, which was %s after the freeze; put the original back at %q, or retry if the container still runs",
-					path.Join(b.MountPoint, name), how, path.Join(b.Source, name))
+			switch file := path.Join(b.MountPoint, name); {
+			case how != "":
+				return fmt.Errorf("a process holds %q, which was %s after the freeze; put the original back at %q with its modification time, "+
+					"or retry if the container still runs", file, how, path.Join(b.Source, name))
+			case !was.Owned || was.looksLike(is):
+			case u.Snapshot:
+				return changedSinceSnapshot(file)
+			default:
+				return fmt.Errorf("a process has locked %q, which has changed since the suspension: a suspended container holds no locks, "+
+					"and the process would damage the file", file)
 			}
 		}
 		return nil
 	})
 }
 
+func changedSinceSnapshot(file string) error {
+	return fmt.Errorf("a process has locked or writes to %q, which has changed since the snapshot: a bind mount is not rolled back, and the process would damage it", file)
+}
+
 // changeTo says why a process cannot go on with another file; or "". then and now are the inodes of the bind mount's directory.
-func (was boundFile) changeTo(is boundFile, then, now hostpath.Inode) string {
+func (was boundFile) changeTo(is boundFile, then, now hostpath.Inode, saved bool) string {
 	same, content := then.Is(now), !was.ByName && was.Type == unix.S_IFREG
 	switch {
 	case is.Type != was.Type, same && !was.ByName && !was.Inode.Is(is.Inode):
 		return "replaced"
-	case was.Code && is.Size != was.Size:
+	case was.Code && (is.Size != was.Size || saved && !was.looksLike(is)):
 		return "rewritten"
 	case same || !content:
 	case then != "" && now != "" && !was.looksLike(is): // another directory must be a true copy
