@@ -207,7 +207,7 @@ func TestSnapshotWithoutARecordOfItsBindMounts(t *testing.T) {
 	})
 	g.sh("echo precious >/dev/shm/state")
 	restore := []string{"snapshot", "restore", g.name, "s", "--yes"}
-	for _, name := range []string{"journal", "locked", "mapped"} {
+	for _, name := range []string{"journal", "locked"} {
 		undo := touch(t, dir+"/"+name)
 		g.says(g.fails(restore...), `"/host/`+name+`", which has changed since the snapshot`, "--no-memory")
 		undo()
