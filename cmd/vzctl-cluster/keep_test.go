@@ -53,3 +53,16 @@ func TestDeletedPolicyKeepsNoBackups(t *testing.T) {
 		w.wantBackups("db", 1)
 	})
 }
+
+func TestForgottenScheduleWithTheFlagsOfAnotherRepository(t *testing.T) {
+	inWorld(t, sim.Topology{Masters: 1, Nodes: 2, Tasks: true}, func(w *world) {
+		w.create("db --ram 64M")
+		w.want(0, "backup-schedule set db --repository other --keep-last 5 --schedule @yearly")
+		w.do("save-masters; wait 5s")
+		w.want(0, "backup-schedule set db --repository vault --keep-last 5 --schedule @yearly")
+		w.backUp(3, "db")
+		w.do("restore-masters; wait 30s")
+		w.backUp(1, "db --keep-last 1")
+		w.wantBackups("db", 4)
+	})
+}

@@ -137,6 +137,9 @@ func testRebuild(p publisher) {
 	p.run(4, `keeps data in "/data".*--force`, "rebuild", "loose", "--image", image)
 	p.run(0, "rebuilt", "rebuild", "loose", "--image", image, "--force")
 	p.run(0, "^started\n$", "exec", "loose", "cat starts")
+	p.run(0, "", "stop", "loose")
+	p.run(0, `the mount hides what the root has in "/data"`, "set", "loose", dataVolume)
+	p.run(4, `a mount hides files.*--force`, "rebuild", "loose", "--image", image)
 
 	const saver = "trap 'echo keys >/data/dump; exit' USR1; rm -f /data/seed; echo ready; while :; do sleep 0.1; done"
 	p.run(0, "has this image.*runs", "create", "saver", "--image", image, "--user", "0", "--entrypoint", "sh", "--start", "--", "-c", saver)

@@ -83,7 +83,7 @@ func forgottenSchedule(series []cluster.StoredBackup) int {
 			last, newest = i, set
 		}
 	}
-	if latest.Task == 0 || series[last].Schedule.Keep == latest.Schedule.Keep {
+	if s := series[last].Schedule; latest.Task == 0 || s.Keep == latest.Schedule.Keep && s.Repository == latest.Schedule.Repository {
 		return -1
 	}
 	return last

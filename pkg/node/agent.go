@@ -115,6 +115,9 @@ type Agent struct {
 	networks  []cluster.NodeNetwork // as last ordered
 	host      *vzpb.HostUsage       // as last measured; nil: not
 
+	templateOwner *string         // see templateOwnerFile; nil: not known
+	forgotten     map[string]bool // digests of the templates that were set aside
+
 	placement     cluster.PlacementSettings // as far as a directive tells them
 	replicaOrders cluster.ReplicaOrders
 	initialCopies chan struct{} // a semaphore
@@ -186,7 +189,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, rt: optionalOf(cfg.Runtime), log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
 		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, workers: workers{},
-		prunes: map[string]*prune{}, desired: map[string]desiredMigration{},
+		prunes: map[string]*prune{}, desired: map[string]desiredMigration{}, forgotten: map[string]bool{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{}, trial: make(chan struct{}, 1), initialCopies: make(chan struct{}, initialCopies),
 	}, nil
 }

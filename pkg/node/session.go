@@ -324,7 +324,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 			a.checkAfter(m)
 		}
 	}
-	a.pruneTemplates(d.Templates)
+	a.pruneTemplates(d)
 	a.wantTemplates(d.Templates)
 	a.mu.Unlock()
 	a.forgetClosed()

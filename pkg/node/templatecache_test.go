@@ -2,10 +2,12 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -72,4 +74,34 @@ func TestCreationFailsWithoutRoomForItsTemplate(t *testing.T) {
 			t.Errorf("reported: %s", got)
 		}
 	})
+}
+
+// An agent that was down learns only from the cluster's ID whether a template was removed meanwhile.
+func TestUnlistedTemplateAfterAStart(t *testing.T) {
+	for owner, left := range map[string]int{"now": 0, "before": 1} {
+		inWorld(t, func(w *world) {
+			dir := t.TempDir()
+			for name, text := range map[string]string{"template/" + digest + ".tar": "abc", "lib/templates.cluster": owner} {
+				file := filepath.Join(dir, "vz", name)
+				if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			l := newLeader(w, "m1:7700")
+			direct := func(list ...*vzpb.TemplateWant) {
+				l.set(func(d *vzpb.Directive) { d.ClusterId, d.Templates = "now", list })
+				settle()
+			}
+			direct()
+			w.agent("n1", dir, nodetest.New("n1", dir), "m1:7700")
+			time.Sleep(61 * time.Minute)
+			direct()
+			if files, _ := os.ReadDir(filepath.Join(dir, "vz", "template")); len(files) != left || len(l.last().Templates) != 0 {
+				t.Errorf("%s: files %v, reported %v", owner, files, l.last().Templates)
+			}
+			if direct(&vzpb.TemplateWant{Name: "t", Digest: digest}); len(l.last().Templates) != left {
+				t.Errorf("%s: listed again, and reported %v", owner, l.last().Templates)
+			}
+		})
+	}
 }

@@ -47,9 +47,15 @@ func (a *Agent) openTemplates() error {
 	if err != nil {
 		return err
 	}
+	if id, err := os.ReadFile(a.templateOwnerFile()); err == nil {
+		a.templateOwner = new(string(id))
+	}
 	for _, e := range list {
 		digest, isTar := strings.CutSuffix(e.Name(), ".tar")
+		digest, forgotten := strings.CutPrefix(digest, forgottenPrefix)
 		switch {
+		case isTar && forgotten && digestRE.MatchString(digest):
+			a.forgotten[digest] = true
 		case isTar && digestRE.MatchString(digest):
 			a.templates[digest] = &storedTemplate{stored: time.Now()}
 		case strings.HasPrefix(e.Name(), ".incoming-"):

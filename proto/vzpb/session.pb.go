@@ -685,6 +685,7 @@ type Directive struct {
 	AgentsFormat  int32                  `protobuf:"varint,47,opt,name=agents_format,json=agentsFormat,proto3" json:"agents_format,omitempty"` // the lowest Features.Format of all nodes; 0: unknown
 	Pieces        *Pieces                `protobuf:"bytes,48,opt,name=pieces,proto3" json:"pieces,omitempty"`                                  // if set, nothing else is: a part of a large directive
 	RamGuarantee  int32                  `protobuf:"varint,49,opt,name=ram_guarantee,json=ramGuarantee,proto3" json:"ram_guarantee,omitempty"` // cluster.PlacementSettings.RAMGuarantee
+	ClusterId     string                 `protobuf:"bytes,50,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`           // of the records: restored or emptied ones have another. Masters before store format 6 do not tell
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -899,6 +900,13 @@ func (x *Directive) GetRamGuarantee() int32 {
 		return x.RamGuarantee
 	}
 	return 0
+}
+
+func (x *Directive) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
 }
 
 // Identities is what a node has to know of the others' certificates.
@@ -1416,7 +1424,7 @@ const file_session_proto_rawDesc = "" +
 	"error_code\x18\r \x01(\tR\terrorCode\x12\x1f\n" +
 	"\vhealth_json\x18\x0e \x01(\fR\n" +
 	"healthJson\x12\x1c\n" +
-	"\tcommitted\x18\x0f \x01(\bR\tcommitted\"\x85\a\n" +
+	"\tcommitted\x18\x0f \x01(\bR\tcommitted\"\xa4\a\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1452,7 +1460,9 @@ const file_session_proto_rawDesc = "" +
 	"\x03seq\x18. \x01(\x04R\x03seq\x12#\n" +
 	"\ragents_format\x18/ \x01(\x05R\fagentsFormat\x12%\n" +
 	"\x06pieces\x180 \x01(\v2\r.vz.v1.PiecesR\x06pieces\x12#\n" +
-	"\rram_guarantee\x181 \x01(\x05R\framGuarantee\"c\n" +
+	"\rram_guarantee\x181 \x01(\x05R\framGuarantee\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x182 \x01(\tR\tclusterId\"c\n" +
 	"\n" +
 	"Identities\x12\x14\n" +
 	"\x05trust\x18\x01 \x01(\tR\x05trust\x12\x1c\n" +

@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/templates"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
@@ -102,6 +103,9 @@ func Set(a *app.Invocation, cmd *cobra.Command, o *app.Order, s *specflags.Flags
 	op, err := a.API().Update(o.Keyed(ctx), d.CTID, client.Change{Spec: s.Spec, Fields: fields, Edits: edits, Name: s.Name})
 	if err != nil {
 		return err
+	}
+	if d.Spec.Application && len(s.Attach.Edits()) > 0 {
+		templates.WarnOfHiding(ctx, a, d.Spec, op.Accepted.Spec)
 	}
 	d = lookup.ContainerDoc{ContainerStatus: op.Accepted, Op: op.Key}
 	a.WarnAll(d.Warnings)

@@ -78,3 +78,17 @@ func WarnOfData(a *app.Invocation, t cluster.Template, spec cluster.Spec) {
 		}
 	}
 }
+
+// WarnOfHiding names the directories in which an application's image keeps data, and which a change has covered with a mount.
+func WarnOfHiding(ctx context.Context, a *app.Invocation, before, after cluster.Spec) {
+	have, _ := a.API().Templates(ctx) // the change is made, and this is only a remark
+	i := slices.IndexFunc(have, func(t cluster.Template) bool { return t.Name == before.Template })
+	if i < 0 {
+		return
+	}
+	for _, dir := range app.OrZero(have[i].Image).Volumes {
+		if after.Mounts(dir) && !before.Mounts(dir) {
+			a.Warn("the mount hides what the root has in %q, where the image keeps data; if you need those files, mount it elsewhere and move them to it", dir)
+		}
+	}
+}

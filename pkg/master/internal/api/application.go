@@ -47,6 +47,11 @@ func (s *Server) refuseApplication(ctx context.Context, key string, spec cluster
 
 // RebuildContainer implements the Cluster service.
 func (s *Server) RebuildContainer(ctx context.Context, r *vzpb.RebuildRequest) (*vzpb.ContainerResponse, error) {
+	if c, ok := s.store.View().FindContainer(r.Name); ok {
+		if err := s.refuseMissingTemplate(ctx, r.OpKey, cmp.Or(r.Template, c.Spec.Template)); err != nil {
+			return nil, err
+		}
+	}
 	return s.openTask(ctx, "RebuildContainer", r, r.Name, func(tx *store.Tx, c cluster.Container) (cluster.Task, error) {
 		name := cmp.Or(r.Template, c.Spec.Template)
 		t, known := tx.Templates().Get(name)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -67,6 +68,9 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 		return nil, err
 	}
 	if err := s.probeAddresses(ctx, r.OpKey, req.Spec.Net, int(r.Count), r.On); err != nil {
+		return nil, err
+	}
+	if err := s.refuseMissingTemplate(ctx, r.OpKey, req.Spec.Template); err != nil {
 		return nil, err
 	}
 	if err := s.refuseApplication(ctx, r.OpKey, req.Spec); err != nil {
@@ -133,7 +137,7 @@ func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerReques
 	}
 	for _, f := range req.Spec.Net.All() {
 		if f.MAC != "" || slices.ContainsFunc(f.Addresses, func(a string) bool { return !cluster.IsAuto(a) && a != cluster.AddressDHCP }) {
-			return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "use --ipadd auto, or give each its own with 'set' once they are created")
+			return req, rpcerr.Invalid("ipadd", strings.Join(f.Addresses, " "), "several containers can't have the same address", "use --ipadd auto, or give each its own with 'set' once they are created")
 		}
 	}
 	if err := cluster.ValidateName(cluster.Batch{Name: r.Name}.Member(int(r.Count))); err != nil {

@@ -178,6 +178,11 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	if err := s.probeAddresses(ctx, c.Key, c.Requests[0].Spec.Net, len(c.Requests), c.Requests[0].On, c.Yielding...); err != nil {
 		return err
 	}
+	if w := c.Requests[0]; w.Task.Kind == "" && !w.AssumeTemplate {
+		if err := s.refuseMissingTemplate(ctx, c.Key, w.Spec.Template); err != nil {
+			return err
+		}
+	}
 	if w := c.Requests[0]; w.Task.Kind == "" {
 		if err := s.refuseApplication(ctx, c.Key, w.Spec); err != nil {
 			return err

@@ -101,6 +101,9 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		if err := p.refuseArrival(ctx, planned); err != nil {
 			return nil, err
 		}
+		if worst := planned.Predicted.Worst(planned.Predicted.Frozen); cluster.Live(planned.Mode) && planned.MaxDowntime > 0 && worst > planned.MaxDowntime {
+			p.warn("the estimated downtime, up to %v, exceeds --max-downtime, so the migration may be aborted; --rehearse tries it", worst.Round(time.Millisecond))
+		}
 		return withJSON(&vzpb.MigrationResponse{Warnings: append(p.warnings, lost...)}, planned)
 	}
 	if err != nil {

@@ -57,7 +57,7 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 func (s *Server) findings(ctx context.Context, st *store.State, seen session.Snapshot) []cluster.Finding {
 	a := s.outlook(ctx, st)
 	all := verify.Check(s.verifySnapshot(ctx, st, a, seen, time.Now()))
-	for _, f := range slices.Concat(s.fileFindings(ctx, st, seen), a.Findings(st, seen), s.firewallFindings(st)) {
+	for _, f := range slices.Concat(s.fileFindings(ctx, st, seen), a.Findings(st, seen), s.firewallFindings(st), s.templateFindings(ctx, st, seen)) {
 		all = append(all, f.Diagnosed())
 	}
 	return all

@@ -33,7 +33,7 @@ func directive(st *store.State, node string, seen Snapshot, encoded encodings) (
 		d.Parked = n.Parked
 	}
 	meta, _ := st.Meta()
-	d.Disarmed = meta.HA.Disarmed
+	d.Disarmed, d.ClusterId = meta.HA.Disarmed, meta.ClusterID
 	before := maps.Clone(encoded)
 	clear(encoded)
 	for c := range st.ContainersOn(node) {

@@ -66,7 +66,13 @@ func (t *taskRun) refuseDataLoss(ctx context.Context) error {
 	}
 	dir, err := application.DataInRoot(t.c.Spec, root)
 	if dir != "" {
-		return fmt.Errorf("its image keeps data in %.200q, which has files and is on no volume; copy them to a volume and mount that there, or give --force to go on without them", dir)
+		return fmt.Errorf("its image keeps data in %.200q, which has files and is on no volume; move them to a volume and mount that there, or give --force to go on without them", dir)
+	} else if err == nil {
+		dir, err = application.HiddenData(ctx, t.c.Spec, root)
+	}
+	if dir != "" {
+		return fmt.Errorf("its image keeps data in %.200q, where a mount hides files that were written to the root; "+
+			"mount it elsewhere and move them to it, or give --force to go on without them", dir)
 	} else if err != nil {
 		return fmt.Errorf("it is not known whether its root has data: %w, or give --force to go on without them", err)
 	}

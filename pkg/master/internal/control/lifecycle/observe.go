@@ -10,6 +10,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failover"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -293,6 +294,7 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 	o := observeAll(tx.State(), c, owner, record.OpenMigration(tx.Migrations(), c), seen.Nodes[c.Node], now)
 	if o.gone {
 		tx.Containers().Delete(c.CTID)
+		c.IDBase = placement.RangeOf(c) // a privileged container has held a range too
 		tx.Gone().Put(record.Tombstone(tx.State(), c, now))
 		return func() {
 			slog.Info("container destroyed", "ctid", c.CTID, "name", c.Name, "node", c.Node, "epoch", c.Epoch)

@@ -169,6 +169,8 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 		return "", record.Steady(c)
 	case mode == cluster.ModeCold && !stopped:
 		return "", rpcerr.Refuse("container %s: it is %s; only a stopped one moves cold: stop it first, or choose another mode", name, c.State)
+	case mode != cluster.ModeCold && !running && c.IsSuspended():
+		return "", rpcerr.Refuse("container %s: it is suspended; resume it first, or move it cold: --mode cold", name)
 	case mode != cluster.ModeCold && !running:
 		return "", rpcerr.Refuse("container %s: it is %s; start it first, or move it cold: --mode cold", name, c.State)
 	}
