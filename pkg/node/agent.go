@@ -115,7 +115,7 @@ type Agent struct {
 	networks  []cluster.NodeNetwork // as last ordered
 	host      *vzpb.HostUsage       // as last measured; nil: not
 
-	templateOwner *string         // see templateOwnerFile; nil: not known
+	templateOwner string          // see templateOwnerFile
 	forgotten     map[string]bool // digests of the templates that were set aside
 
 	placement     cluster.PlacementSettings // as far as a directive tells them

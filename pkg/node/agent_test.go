@@ -136,7 +136,8 @@ func (l *leader) Session(stream vzpb.Session_SessionServer) error {
 		if ack > 0 && !mute {
 			d := &vzpb.Directive{Term: want.Term}
 			if want != sent {
-				d = &vzpb.Directive{Complete: true, Term: want.Term, Containers: want.Containers, Migrations: want.Migrations, Discards: want.Discards, Templates: want.Templates}
+				d = &vzpb.Directive{Complete: true, Term: want.Term, Containers: want.Containers, Migrations: want.Migrations, Discards: want.Discards, Templates: want.Templates,
+					ClusterId: want.ClusterId}
 				sent = want
 			}
 			d.Ack, d.LeaseNs, d.PeriodNs = ack, int64(15*time.Second), int64(time.Second)

@@ -45,7 +45,7 @@ func (a *Agent) pruneTemplates(d *vzpb.Directive) {
 			t.listed = true
 		}
 	}
-	if a.templateOwner == nil || *a.templateOwner != d.ClusterId {
+	if a.templateOwner != d.ClusterId {
 		if err := a.forgetTemplates(current, d.ClusterId); err != nil {
 			a.log.Error("set aside the templates that the records lack", "err", err)
 		}
@@ -81,7 +81,7 @@ func (a *Agent) forgetTemplates(current map[string]bool, owner string) error {
 	if err := durable.SyncDir(a.templateDir()); err != nil {
 		return err
 	}
-	a.templateOwner = &owner // on a full disk too, so that removals free it
+	a.templateOwner = owner // on a full disk too, so that removals free it
 	return durable.WriteFile(a.templateOwnerFile(), []byte(owner), 0o600)
 }
 

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -78,7 +77,7 @@ func TestCreationFailsWithoutRoomForItsTemplate(t *testing.T) {
 
 // An agent that was down learns only from the cluster's ID whether a template was removed meanwhile.
 func TestUnlistedTemplateAfterAStart(t *testing.T) {
-	for owner, left := range map[string]int{"now": 0, "before": 1} {
+	for owner, prefix := range map[string]string{"now": "", "before": "forgotten-"} {
 		inWorld(t, func(w *world) {
 			dir := t.TempDir()
 			for name, text := range map[string]string{"template/" + digest + ".tar": "abc", "lib/templates.cluster": owner} {
@@ -94,13 +93,17 @@ func TestUnlistedTemplateAfterAStart(t *testing.T) {
 			}
 			direct()
 			w.agent("n1", dir, nodetest.New("n1", dir), "m1:7700")
-			time.Sleep(61 * time.Minute)
-			direct()
-			if files, _ := os.ReadDir(filepath.Join(dir, "vz", "template")); len(files) != left || len(l.last().Templates) != 0 {
-				t.Errorf("%s: files %v, reported %v", owner, files, l.last().Templates)
+			settle()
+			templates := filepath.Join(dir, "vz", "template")
+			if _, err := os.Stat(filepath.Join(templates, prefix+digest+".tar")); err != nil {
+				t.Error(err)
 			}
-			if direct(&vzpb.TemplateWant{Name: "t", Digest: digest}); len(l.last().Templates) != left {
-				t.Errorf("%s: listed again, and reported %v", owner, l.last().Templates)
+			if direct(&vzpb.TemplateWant{Name: "t", Digest: digest}); len(l.last().Templates) != 1 {
+				t.Errorf("%s: listed again, and not reported", owner)
+			}
+			direct()
+			if files, _ := os.ReadDir(templates); len(files) != 0 {
+				t.Errorf("%s: removed, and there are %v", owner, files)
 			}
 		})
 	}

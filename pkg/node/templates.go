@@ -48,7 +48,7 @@ func (a *Agent) openTemplates() error {
 		return err
 	}
 	if id, err := os.ReadFile(a.templateOwnerFile()); err == nil {
-		a.templateOwner = new(string(id))
+		a.templateOwner = string(id)
 	}
 	for _, e := range list {
 		digest, isTar := strings.CutSuffix(e.Name(), ".tar")
