@@ -213,7 +213,7 @@ func fenced(c *cluster.Container) {
 
 // observeError notes why the last order failed. The reason of a change that stays stored lasts until a later one is applied.
 func observeError(c *cluster.Container, cp session.CopyReport) {
-	if strings.HasPrefix(c.Reason, "apply: ") && cp.SpecGen >= c.SpecGen && !cp.ChangeFailed() {
+	if strings.HasPrefix(c.Reason, "apply: ") && !c.StartFailed() && cp.SpecGen >= c.SpecGen && !cp.ChangeFailed() {
 		record.Explain(c, "", "")
 	}
 	if cp.Error == "" || cp.ErrorGen == 0 {
