@@ -33,6 +33,7 @@ needs:
   soak: {setup: [bin/vzsoak], minutes: 0.5, needs: [lab]}
   releases: {setup: [release-496292b, release-6a452d4, release-8d99bff0], minutes: 3, needs: [lab], guards: [scripts/release.sh]}
   released-provider: {command: [scripts/release.sh, 8d99bff0, provider], minutes: 1, needs: [releases, provider]}
+  released-packages: {command: [scripts/release.sh, 8d99bff0, packages], minutes: 6, needs: [releases]}
   packages: {command: [scripts/package.sh], minutes: 3, needs: [lab], guards: [packaging, scripts/package.sh, scripts/install.sh]}
   restic: {setup: [restic], minutes: 0.5, guards: [scripts/restic.sh]}
   lxc: {setup: [lxc], minutes: 0.5, guards: [scripts/lxc.sh]}
@@ -966,6 +967,15 @@ suites:
     tests: [TestPackages]
     args: [-vm]
     needs: [vm-12, packages]
+    guards: [packaging]
+  - name: vm-upgrade
+    groups: [vm]
+    minutes: 15
+    load: alone
+    packages: [./e2e/vm]
+    tests: [TestPackageUpgrade]
+    args: [-vm]
+    needs: [vm-12, packages, released-packages]
     guards: [packaging]
   - name: vm-conversion
     groups: [vm]
