@@ -75,13 +75,17 @@ func TakeFiles(c *cluster.Container, rec cluster.Container) error {
 	}
 	c.Spec, c.SpecGen, c.Digest, c.IDBase = s, max(c.SpecGen, rec.SpecGen)+1, rec.Digest, rec.IDBase
 	c.DiskBefore, c.AttachmentsBefore, c.Snapshots, c.Suspended = nil, nil, rec.Snapshots, rec.Suspended
-	if rec.Task.ID > c.Task.ID { // later snapshots need higher IDs
+	knowsMore := rec.Task.ID == c.Task.ID && !rec.Task.Open && EndUnknown(c.Task)
+	if rec.Task.ID > c.Task.ID || knowsMore { // later snapshots need higher IDs
 		if c.Task = rec.Task; c.Task.Open {
-			c.CloseTask(cluster.TaskResult{Error: "its end is not known"}, c.Task.Began)
+			c.CloseTask(cluster.TaskResult{Error: "its end is not known", Diagnostic: cluster.Diagnose(cluster.CodeSuperseded, cluster.ContainerRef(c.CTID))}, c.Task.Began)
 		}
 	}
 	return nil
 }
+
+// EndUnknown tells whether t was closed without its node's result, as by a restore of the records. It may have succeeded.
+func EndUnknown(t cluster.Task) bool { return t.Diagnostic.Code == cluster.CodeSuperseded }
 
 // takeOlderFiles is TakeFiles for a copy that the container has left behind: its volumes keep today's mount points, those that it lacks stay in the
 // spec, and those that only it has are detached.

@@ -39,6 +39,8 @@ type CopyRecord struct {
 	Overtaken bool `json:"overtaken,omitempty"`
 	// Lost are the volumes whose files a partial copy lacks. The root's name is empty.
 	Lost []string `json:"lost,omitempty"`
+	// Unlisted are the paths of the volumes that a partial copy has, and its record lacks.
+	Unlisted []string `json:"unlisted,omitempty"`
 }
 
 // StorageDirectory has a container's files on a shared storage.
@@ -53,4 +55,7 @@ type StorageDirectory struct {
 	Node      string     `json:"node,omitempty"`
 	Epoch     Epoch      `json:"epoch,omitempty"`
 	Container *Container `json:"container,omitempty"`
+	// FormerRoots are the paths of roots that a rollback or rebuild has replaced. HalfSwapped is that of one whose successor is not in place yet.
+	FormerRoots []string `json:"former_roots,omitempty"`
+	HalfSwapped string   `json:"half_swapped,omitempty"`
 }

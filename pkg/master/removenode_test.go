@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -36,4 +37,22 @@ func TestRemovalTrustsOnlyAgentsThatListRemains(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRemovalKeepsAContainerWhoseRootIsOutOfPlace(t *testing.T) {
+	withClient(t, 1, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {
+		const old = "/nfs/101/snapshots/5.restore/old"
+		w.share()
+		a := w.agents["n2"]
+		a.do(func() {
+			a.info.Features.Format = cluster.Format6
+			a.surveyed = []cluster.StorageDirectory{{CTID: "101", Path: "/nfs/101", Epoch: 1, HalfSwapped: old}}
+		})
+		w.stop("n1")
+		w.settle(time.Minute)
+		w.store(1, func(tx *store.Tx, _ int64) {
+			tx.Containers().Put(cluster.Container{CTID: "101", Node: "n1", Epoch: 1, State: cluster.ContainerStopped, Want: cluster.WantStopped, Spec: cluster.Spec{Storage: "nfs"}})
+		})
+		w.refusedFor(old, errOf(c.RemoveNode(w.ctx, &vzpb.RemoveNodeRequest{OpKey: w.opKey(), Name: "n1", Force: true})))
+	})
 }

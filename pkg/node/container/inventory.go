@@ -43,8 +43,8 @@ func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.Co
 		stopped := want(cluster.HeldInPart, ctid)
 		if stopped {
 			rec, unread := copies.ReadRecord(r.copies.ConfPath(ctid))
-			if lost := r.copies.LostVolumes(rec.Spec); unread == nil && len(lost) > 0 {
-				all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: ctid, Epoch: rec.Epoch}, Role: cluster.HeldInPart, Lost: lost})
+			if lost, unlisted := r.copies.LostVolumes(rec.Spec), r.copies.UnlistedVolumes(rec.Spec); unread == nil && len(lost)+len(unlisted) > 0 {
+				all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: ctid, Epoch: rec.Epoch}, Role: cluster.HeldInPart, Lost: lost, Unlisted: unlisted})
 			}
 		}
 		role := cluster.HeldWithoutRoot

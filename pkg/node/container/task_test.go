@@ -6,9 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
@@ -102,4 +104,20 @@ func TestVolumeIsWholeOrGone(t *testing.T) {
 	})
 	expect("cut short", t.Context(), true)
 	expect("cancelled too late", cancelled, true)
+}
+
+func TestCopyOfAMoveThatWasCutShortIsNamed(t *testing.T) {
+	h := newHost(t)
+	c, _ := h.withVolume("102")
+	h.must(h.r.Create(t.Context(), c, h.tar))
+	h.diedIn(&c, cluster.Task{Kind: cluster.TaskMoveVolume, Volume: &cluster.Volume{Name: "d"}, From: "101", FromName: "d"}, map[string]any{})
+	dir := filepath.Join(h.r.copies.VolumeDir("102"), "d")
+	h.must(os.MkdirAll(dir+"/files", 0o700))
+	if got := h.runTask(t.Context(), c); !strings.Contains(got.Error, "'volume delete 102 d'") {
+		t.Errorf("%+v", got)
+	}
+	all, err := inventory.Of(h.r).Records(func(r cluster.CopyRole, _ string) bool { return r == cluster.HeldInPart })
+	if err != nil || len(all) != 1 || !slices.Equal(all[0].Unlisted, []string{dir}) {
+		t.Errorf("%+v, %v", all, err)
+	}
 }

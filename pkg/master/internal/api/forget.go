@@ -54,6 +54,9 @@ func forgettable(st *store.State, p recovery.Planner, c cluster.Container) error
 	if record.Usable(c) != nil || c.State == cluster.ContainerCreating && !c.Adopt {
 		return nil
 	}
+	if what := p.HalfSwapped(st, c); what != "" {
+		return rpcerr.Refuse("container %s: %s; then save it with 'failover %s --host-is-off'. To give it up, delete its directory there", record.Label(c), what, c.CTID)
+	}
 	discard := fmt.Sprintf(", or discard it with 'destroy --force %s'", c.CTID)
 	if c.Adopt || len(c.KeptOn()) > 0 {
 		discard = ""
@@ -81,7 +84,15 @@ func (s *Server) forgetContainers(ctx context.Context, st *store.State, node str
 		return nil, err
 	}
 	p, moved := t.planner(nil, nil), map[string]string{}
-	var ids []string
+	var ids, shared []string
+	for c := range st.ContainersOn(node) {
+		if c.Spec.Storage != "" {
+			shared = append(shared, c.CTID)
+		}
+	}
+	if len(shared) > 0 {
+		p.Storages = s.surveyStorages(ctx, shared...)
+	}
 	for c := range st.ContainersOn(node) {
 		if ids, moved[c.CTID] = append(ids, c.CTID), elsewhere(st, p, c); moved[c.CTID] != "" {
 			continue

@@ -90,8 +90,8 @@ func (s *Server) fileFindings(ctx context.Context, st *store.State, seen session
 	p := recovery.Planner{Seen: seen}
 	p.Storages, unchecked = s.readStorages(ctx, nil)
 	ctids := p.Unexplained(st)
-	if len(ctids) > 0 {
-		p.Storages, unchecked = s.readStorages(ctx, ctids[:min(len(ctids), mostUnexplained)])
+	if all := slices.Concat(ctids, recovery.Restored(st)); len(all) > 0 {
+		p.Storages, unchecked = s.readStorages(ctx, all[:min(len(all), mostUnexplained)])
 	}
 	if len(ctids) > mostUnexplained {
 		unchecked = append(unchecked, uncheckedStorage("cluster",

@@ -80,6 +80,13 @@ func (s *Store) Survey(ctx context.Context, storage string, ctids []string) (all
 			for _, path := range entries(d.Path, "volumes/*") {
 				d.Volumes = append(d.Volumes, filepath.Base(path))
 			}
+			for _, old := range entries(d.Path, "snapshots/*.restore/old") {
+				if !d.HasRoot && sys.Exists(StageRoot(filepath.Dir(old))) {
+					d.HalfSwapped = old
+				} else {
+					d.FormerRoots = append(d.FormerRoots, old)
+				}
+			}
 			if rec, _ := ReadRecord(StageRecord(d.Path)); rec.Epoch >= d.Epoch { // else an older agent has had it since
 				d.Container = rec.Describe("").Container
 			}

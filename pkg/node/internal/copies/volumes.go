@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -100,6 +101,17 @@ func checkListed(c cluster.Container, dir string) error {
 		}
 	}
 	return nil
+}
+
+// UnlistedVolumes returns the paths of the volumes of a live copy that c lacks. It follows no link, since shared storage may hang.
+func (s *Store) UnlistedVolumes(c cluster.Container) []string {
+	return slices.DeleteFunc(entries(s.VolumeDir(c.CTID), "*"), func(path string) bool {
+		if _, listed := c.Spec.Volume(filepath.Base(path)); listed || strings.Contains(filepath.Base(path), ".") {
+			return true
+		}
+		fi, err := os.Lstat(path)
+		return err != nil || fi.IsDir() && isEmpty(path)
+	})
 }
 
 // LostVolumes names the volumes of a live copy whose files are not there.

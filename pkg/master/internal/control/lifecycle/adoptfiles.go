@@ -82,11 +82,40 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 	}
 	if current && best.Container != nil {
 		next.Adopted = cluster.Lineage{From: best.Container.Replica.Since, To: best.Epoch, At: next.Epoch}
-		next.Unlisted = cmp.Or(best.Container.Unlisted, c.Unlisted)
+		next.Unlisted = span(c.Unlisted, best.Container.Unlisted)
 	} else if current {
-		next.Unlisted = cluster.TaskRange{After: c.Task.ID, Before: uint64(max(now.UnixMilli(), 0))}
+		later := cluster.TaskRange{After: c.Task.ID, Before: uint64(max(now.UnixMilli(), 0))}
+		if c.TaskInDoubt() || c.SwapAbandoned() { // it may have been settled since
+			later.After--
+		}
+		next.Unlisted = span(c.Unlisted, later)
+	}
+	if current {
+		keepFilesOfTask(&next)
 	}
 	return next, a.m, found
+}
+
+// keepFilesOfTask keeps a node from pruning what c's task may have saved, if nobody has told how that has ended.
+func keepFilesOfTask(c *cluster.Container) {
+	t := &c.Task
+	if !takeover.EndUnknown(*t) || t.Kind != cluster.TaskSnapshot && t.Kind != cluster.TaskSuspend && t.Kind != cluster.TaskRestoreSnapshot {
+		return
+	}
+	c.Unlisted = span(c.Unlisted, cluster.TaskRange{After: t.ID - 1, Before: t.ID + 1})
+	where := "snapshots/" + c.CTID + " of its node's data directory"
+	if c.Spec.Storage != "" {
+		where = c.CTID + "/snapshots on the storage " + c.Spec.Storage
+	}
+	t.Error = fmt.Sprintf("the cluster was restored from a snapshot, and it may have succeeded; what it has saved stays as %d.* in %s", t.ID, where)
+}
+
+// span is the least range that includes both.
+func span(a, b cluster.TaskRange) cluster.TaskRange {
+	if a.Before == 0 || b.Before == 0 {
+		return cmp.Or(a, b)
+	}
+	return cluster.TaskRange{After: min(a.After, b.After), Before: max(a.Before, b.Before)}
 }
 
 // outdated tells whether the container is known to have gone on elsewhere since it had h's files.

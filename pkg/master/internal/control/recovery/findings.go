@@ -35,6 +35,7 @@ func (p Planner) Findings(st *store.State) (all []cluster.Finding) {
 			all = append(all, cluster.Finding{Code: "files-missing", Severity: cluster.Problem, Object: "container " + record.Label(c), Passing: true, Text: what,
 				Do: fmt.Sprintf("put them back; if they are lost, 'vzctl-cluster copies %s' lists what it can go on from", c.CTID)})
 		}
+		all = append(all, p.unlistedVolumes(c)...)
 	}
 	const cleanUp = "save what you need from it, then delete that directory"
 	for _, s := range p.Storages {
@@ -44,6 +45,7 @@ func (p Planner) Findings(st *store.State) (all []cluster.Finding) {
 		}
 		for ctid, d := range s.inPlace {
 			c, known := st.Containers().Get(ctid)
+			all = append(all, formerRoots(c, d)...)
 			if _, reported := p.Seen.Nodes[d.Node].Find(ctid); !d.HasRoot || explains(c, s) || reported && (!known || c.Adopt) {
 				continue
 			}

@@ -26,6 +26,7 @@ type Storage struct {
 func NewStorage(id cluster.Storage, node string, found []cluster.StorageDirectory) Storage {
 	s := Storage{Storage: id, Node: node, inPlace: map[string]cluster.StorageDirectory{}}
 	for _, d := range found {
+		d.HalfSwapped = record.ClipText(d.HalfSwapped)
 		switch d.Path, d.Node = record.ClipText(d.Path), record.ClipText(d.Node); {
 		case cluster.ValidateCTID(d.CTID) != nil:
 		case d.SetAside:
@@ -60,7 +61,7 @@ func (p Planner) homeOf(st *store.State, c cluster.Container) (Storage, bool) {
 func (p Planner) goneFromStorage(st *store.State, c cluster.Container) bool {
 	home, read := p.homeOf(st, c)
 	d, there := home.Find(c.CTID)
-	return read && (!there || d.Epoch != 0 && c.Spec.Storage != "" && !d.HasRoot && !c.SwapInDoubt())
+	return read && (!there || d.Epoch != 0 && c.Spec.Storage != "" && !d.HasRoot && d.HalfSwapped == "" && !c.SwapInDoubt())
 }
 
 // onStorage lists c's files on shared storage, first those that its record names.
@@ -105,6 +106,8 @@ func (p Planner) recorded(st *store.State, c cluster.Container, arriving bool) t
 	case p.goneFromStorage(st, c):
 		cp.Age, cp.Problem = -1, "the storage does not have its files"
 	case c.SwapInDoubt(): // the new owner puts back what is out of its place
+	case d.HalfSwapped != "":
+		cp.Age, cp.Problem = -1, p.HalfSwapped(st, c)
 	case read && arriving && d.Epoch < record.OpenMigration(st.Migrations(), c).Epoch:
 		cp.Age, cp.Problem = -1, "its migration has not put its files there; those in "+d.Path+" are older"
 	case d.Container != nil && (c.Adopt || c.Untraced || len(lost) > 0):
@@ -114,6 +117,9 @@ func (p Planner) recorded(st *store.State, c cluster.Container, arriving bool) t
 		cp.Notes = []string{"node " + c.Node + " has not confirmed that the files are there"}
 	case !read:
 		cp.Notes = []string{"no node has just seen the files"}
+	}
+	if len(d.FormerRoots) > 0 && (c.Adopt || c.Untraced) && !c.SwapInDoubt() {
+		cp.Notes = append(cp.Notes, replacedRoots(d))
 	}
 	return cp
 }
