@@ -222,7 +222,7 @@ func (t *taskRun) afterRestart(ctx context.Context, j taskJournal) cluster.TaskR
 	}
 	if task := t.c.Task; task.Kind == cluster.TaskMoveVolume && task.Volume != nil { // files in its place need not be this task's, so they stay
 		return cluster.TaskResult{Error: fmt.Sprintf("the agent or its host was restarted meanwhile, and container %s keeps the volume; try again. "+
-			"If a copy is in the way, add that with 'set %[2]s --volume %[3]s,...' and remove it with 'volume delete %[2]s %[3]s'", task.From, t.c.CTID, task.Volume.Name)}
+			"If a copy is in the way, add that with 'set %[2]s --volume %[3]s,mp=PATH,size=SIZE', check it, and remove it with 'volume delete %[2]s %[3]s'", task.From, t.c.CTID, task.Volume.Name)}
 	}
 	_, st, _, err := t.boxes.Running(t.c.CTID)
 	if t.c.Task.Kind != cluster.TaskSuspend || err != nil {

@@ -70,7 +70,7 @@ func (p Planner) unlistedVolumes(c cluster.Container) (all []cluster.Finding) {
 		if _, listed := c.Spec.Volume(path.Base(dir)); !listed {
 			all = append(all, cluster.Finding{Code: "unused-files", Severity: cluster.Note, Object: "container " + record.Label(c), Passing: true,
 				Text: fmt.Sprintf("node %s has a volume of it in %s that its parameters lack", c.Node, dir),
-				Do:   fmt.Sprintf("add it with 'vzctl-cluster set %s --volume %s,...'; 'volume delete' can then remove it", c.CTID, path.Base(dir))})
+				Do:   fmt.Sprintf("add it with 'vzctl-cluster set %s --volume %s,mp=PATH,size=SIZE'; it may be the only copy", c.CTID, path.Base(dir))})
 		}
 	}
 	return all
