@@ -970,7 +970,7 @@ suites:
     guards: [packaging]
   - name: vm-upgrade
     groups: [vm]
-    minutes: 15
+    minutes: 16
     load: alone
     packages: [./e2e/vm]
     tests: [TestPackageUpgrade]

@@ -34,6 +34,8 @@ const (
 	netnsEnv = "VZVM_NETNS"
 	// stepLimit only ends a step that hangs.
 	stepLimit = 8 * time.Minute
+	// slowCommand is the time above which a command is printed.
+	slowCommand = 20 * time.Second
 )
 
 // TestMain reruns the tests as pid 1 of new namespaces. The lab has no route out, and however the tests end, no VM, device or mount remains.
@@ -98,7 +100,11 @@ func tryOnce(argv []string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stderr, cmd.WaitDelay = &stderr, 10*time.Second
+	began := time.Now()
 	out, err := cmd.Output()
+	if took := time.Since(began); took > slowCommand {
+		fmt.Printf("     %4.0fs    %s %.100q\n", took.Seconds(), filepath.Base(argv[0]), strings.Join(argv[1:], " "))
+	}
 	if err != nil {
 		err = &commandError{argv, err, string(out) + stderr.String()}
 	}

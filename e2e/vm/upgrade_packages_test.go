@@ -1,7 +1,6 @@
 package vm
 
 import (
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -78,6 +77,6 @@ func TestPackageUpgrade(t *testing.T) {
 		move(t, n3)
 		masters := query[[]cluster.MasterInfo](t, l, "master", "list")
 		equal(t, "voters", len(slices.DeleteFunc(masters, func(m cluster.MasterInfo) bool { return !m.Voter })), 3)
-		fmt.Println(run(t, l.ctl, "verify"))
+		run(t, l.ctl, "verify")
 	})
 }
