@@ -144,7 +144,7 @@ func (s *Set) findSegments() error {
 			}
 		}
 		for _, a := range t.mm.Vmas {
-			mapped := through(func() (string, error) { return t.mappingLink(a.GetStart()) })
+			mapped := through(func() (string, error) { return t.mappingLink(a.GetStart(), a.GetEnd()) })
 			if a.GetStatus()&areaMemfd != 0 {
 				ways[uint64(s.early.files[uint32(a.GetShmid())].GetMemfd().GetInodeId())] = mapped
 			} else if a.GetStatus()&(areaSharedAnonymous|areaSystemV) == areaSharedAnonymous {

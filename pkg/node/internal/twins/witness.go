@@ -52,7 +52,12 @@ func (t *twin) link(name string) string { return fmt.Sprintf("/proc/%d/%s", t.ho
 
 func (t *twin) descriptorLink(fd int) string { return t.link(fmt.Sprint("fd/", fd)) }
 
-func (t *twin) mappingLink(address uint64) (string, error) {
+// mappingLink searches the mappings only if the kernel has merged or split this one: a search for each would be quadratic.
+func (t *twin) mappingLink(address, end uint64) (string, error) {
+	link := t.link(proc.Mapping{Start: address, End: end}.Link())
+	if _, err := os.Lstat(link); err == nil {
+		return link, nil
+	}
 	all, err := proc.Maps(t.host())
 	if err != nil {
 		return "", err
@@ -150,7 +155,7 @@ func (s *Set) callWitnessesOf(t *twin) (err error) {
 	}
 	for _, a := range t.mm.Vmas {
 		if a.GetStatus()&ofFile != 0 {
-			named(uint32(a.GetShmid()), a.GetStatus()&areaPrivateFile != 0, func() (string, error) { return t.mappingLink(a.GetStart()) })
+			named(uint32(a.GetShmid()), a.GetStatus()&areaPrivateFile != 0, func() (string, error) { return t.mappingLink(a.GetStart(), a.GetEnd()) })
 		}
 	}
 	for fd, e := range t.fds {
