@@ -26,6 +26,7 @@ const (
 	Inherited
 	Sockets
 	Bound
+	TCPConnections
 	Copied
 	Queued
 	QueuedTCP
@@ -87,6 +88,7 @@ var table = [Kinds]struct {
 	Inherited:       {"shared descriptors", 50000, 200 * µs},
 	Sockets:         {"sockets", 50000, 500 * µs},
 	Bound:           {"UDP and listening sockets", 4096, 0},
+	TCPConnections:  {"TCP connections", 0, 0},                                                    // see connecting
 	Copied:          {"bytes in attributes, filters and groups", 16 << 20, 100 * time.Nanosecond}, // for each holder, though the kernel has them once
 	Queued:          {"bytes in sockets other than TCP", 32 << 20, 25 * time.Nanosecond},
 	QueuedTCP:       {"bytes in TCP sockets", 0, 3 * time.Nanosecond},
@@ -179,13 +181,16 @@ const Updating = .75
 // sleeping is the same for what a process has of its own, if it was dumped ahead and is kept.
 const sleeping = .03
 
+// connecting is what a TCP connection costs more with twins, which get it only in the last freeze.
+const connecting = 1000 * µs
+
 // CostWithTwins is Cost for the last freeze of a stand-by restore. awake is a census of the processes that it dumps.
 func (c *Counts) CostWithTwins(awake *Counts) time.Duration {
 	var kept time.Duration
 	for _, k := range []Kind{Processes, Threads, Filters, Instructions, Mappings, Descriptors, Inherited} {
 		kept += max(0, c.cost(k)-awake.cost(k))
 	}
-	return time.Duration(Updating*float64(c.Cost()-kept) + sleeping*float64(kept))
+	return time.Duration(Updating*float64(c.Cost()-kept)+sleeping*float64(kept)) + time.Duration(c.of[TCPConnections])*connecting
 }
 
 func (c *Counts) cost(k Kind) time.Duration { return time.Duration(c.of[k]) * table[k].each }

@@ -295,6 +295,8 @@ func (t *tally) socket(s *carry.Socket, fd int) error {
 	memory := func(field int) int { return int(binary.NativeEndian.Uint32(info[4*field:])) }
 	if listens, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); s.IP() && (listens == 1 || !s.TCP()) {
 		err = t.Add(census.Bound, 1) // each bind looks at all others with that port
+	} else if s.TCP() {
+		err = t.Add(census.TCPConnections, 1)
 	}
 	err = cmp.Or(err, t.Add(census.Copied, memory(options))) // a filter is charged to each socket that has it
 	if s.TCP() {
