@@ -265,32 +265,6 @@ func TestAnswerKnowsAFailedMove(t *testing.T) {
 	})
 }
 
-func TestLesserContainerTakesNoRoomDuringAMove(t *testing.T) {
-	inSite(t, 4, func(s *site) {
-		s.agents["n4"].do(func() { s.agents["n4"].info.Storage = nil })
-		s.labelNode("n1", "disk", "ssd")
-		s.labelNode("n2", "disk", "ssd")
-		s.share(100)
-		high := s.run("high", "n1", withHA(100), ram(2000))
-		low := s.run("low", "n1", withHA(0), ram(2000), func(s *cluster.Spec) { s.Rules.Constraints = []string{"disk=ssd"} })
-		s.run("fixed", "n2", ram(2000), pinned)
-		guest := s.run("guest", "n3", ram(3000))
-		s.agents["n3"].do(func() { s.agents["n3"].stuck["source/prepare"], s.agents["n3"].stuck["source/copy"] = true, true })
-		s.stop("n1")
-		s.settle(DefaultLeases.Takeover() - 5*time.Second)
-		m, err := s.migrate(s.api, guest, "n4")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, d := range []time.Duration{20 * time.Second, 5 * time.Minute} {
-			s.settle(d)
-			if h, l := s.container(high), s.container(low); h.Node == "n1" {
-				t.Errorf("+%v, move %s: priority 100 is down on %s (%s); priority 0 is %s on %s", d, s.migration(m.ID).Phase, h.Node, h.Reason, l.State, l.Node)
-			}
-		}
-	})
-}
-
 // A guest frees its memory while it shuts down.
 func TestShutdownHidesNoUse(t *testing.T) {
 	inSite(t, 2, func(s *site) {
@@ -365,6 +339,7 @@ func TestFailoverCountsAsItsAnswer(t *testing.T) {
 	})
 }
 
+// A lesser container takes no room during a move either, with or without one that fits nowhere.
 func TestHopelessContainerChangesNoOrder(t *testing.T) {
 	for _, top := range []bool{false, true} {
 		inSite(t, 5, func(s *site) {
