@@ -88,6 +88,9 @@ func Resolve(spec cluster.Spec, image cluster.Image, root Files) (Process, error
 	command, flag := p.Args, "--init"
 	if len(command) == 0 {
 		command, flag = slices.Concat(s.Entrypoint, s.Command), "--entrypoint"
+		if len(s.Entrypoint) == 0 {
+			flag = "--command"
+		}
 		p.Args = append([]string{Reaper, "--"}, command...)
 	}
 	if len(command) == 0 {
