@@ -42,6 +42,12 @@ func TestJoinByNode(t *testing.T) {
 	if took > cutOffWithin {
 		t.Errorf("the removed node was cut off after %v", took)
 	}
+	harness.Await(t, ctx, "the removed node logs a remedy", func() error {
+		if !strings.Contains(readFile(t, log)[seen:], "node token --name n4") {
+			return errors.New("it does not say how to join again")
+		}
+		return nil
+	})
 
 	letIn(t, ctx, "node", "n4")
 	c.Replace(t, "n4", withFlag(node.Daemons[0], "--masters", "--join", known))
