@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
@@ -29,14 +30,26 @@ const (
 	stepDump failpoint.Step = "host.ahead-dump"
 )
 
-// Resting returns those of some processes whose threads all sleep in calls that can be made again, and are few enough to be stopped.
+// Resting returns those of a container's processes whose threads all sleep in calls that can be made again, and get the CPU time to stop soon.
 func Resting(pids []int) (resting []int) {
+	computing := 0
 	for _, pid := range pids {
 		if tids := proc.Threads(pid); !cglimit.Crowded(pid, len(tids)) && rests(tids) {
 			resting = append(resting, pid)
+		} else {
+			computing += runnable(tids)
 		}
 	}
-	return resting
+	return slices.DeleteFunc(resting, func(pid int) bool { return cglimit.Starved(pid, computing) })
+}
+
+func runnable(tids []int) (n int) {
+	for _, tid := range tids {
+		if stat, _ := proc.ReadStat(tid); stat.State == "R" { // it may have ended
+			n++
+		}
+	}
+	return n
 }
 
 func rests(tids []int) bool {

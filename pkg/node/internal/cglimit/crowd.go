@@ -13,13 +13,20 @@ const (
 	MinCPUQuota = 1000 // microseconds; the kernel takes no less
 )
 
-// wakeCost is the CPU time that a thread needs in each period to get on when all wake together, in microseconds.
-const wakeCost = 20
+// The CPU time that a thread needs in each period, in microseconds.
+const (
+	wakeCost = 20  // to get on when all wake together
+	turnCost = 200 // for all that compute to have had a turn within a few seconds
+)
 
 // Crowded tells whether so many threads of a process are too many for its CPU quota to be stopped while the container runs. They could use up the quota
 // in waking and being throttled again. With thousands, hardly any thread in the cgroup gets further for minutes.
-func Crowded(pid, threads int) bool {
-	need := int64(threads) * wakeCost
+func Crowded(pid, threads int) bool { return lacks(pid, int64(threads)*wakeCost) }
+
+// Starved tells whether a process that wakes may wait long for its turn, if so many threads that compute share its CPU quota.
+func Starved(pid, computing int) bool { return lacks(pid, int64(computing)*turnCost) }
+
+func lacks(pid int, need int64) bool {
 	if need <= MinCPUQuota {
 		return false
 	}

@@ -74,8 +74,7 @@ func (s job) dumpAhead(ctx context.Context) (*ahead.Sleepers, error) {
 	if err != nil {
 		return nil, err
 	}
-	// CRIU needs init itself for every dump.
-	if pids = ahead.Resting(slices.DeleteFunc(pids, func(pid int) bool { return pid == b.Init })); len(pids) == 0 {
+	if pids = mayDumpAhead(pids, b.Init); len(pids) == 0 {
 		return nil, nil
 	}
 	// No process is stopped in a container that cannot be dumped. Arm says why.
@@ -116,6 +115,11 @@ func (s job) dumpAhead(ctx context.Context) (*ahead.Sleepers, error) {
 		return nil, errors.Join(err, failed)
 	}
 	return sleepers, err
+}
+
+// mayDumpAhead chooses among a container's processes. CRIU needs init itself for every dump.
+func mayDumpAhead(pids []int, init int) []int {
+	return slices.DeleteFunc(ahead.Resting(pids), func(pid int) bool { return pid == init })
 }
 
 // aheadLives tells whether the CRIU of a job's dump ahead is still there. It ends by itself: see [ahead.CRIU].

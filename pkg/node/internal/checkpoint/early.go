@@ -9,7 +9,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/asleep"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/ahead"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/counts"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
@@ -57,14 +56,16 @@ func (m memoryAndSleepers) Awake(ctx context.Context) (census.Counts, error) {
 	if err != nil {
 		return census.Counts{}, err
 	}
-	sleeps := func(pid int) bool { return asleep.Of(pid) != nil }
-	if !m.dumper.standby {
-		sleeps = func(pid int) bool { return pid != b.Init && len(ahead.Resting([]int{pid})) > 0 }
-	}
+	dumped := m.dumper.standby
 	ctx, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
 	return wait.OrLeave(ctx, func() (awake census.Counts, _ error) {
 		pids, err := cgroup.Pids(b.Cgroups)
+		sleeps := func(pid int) bool { return asleep.Of(pid) != nil }
+		if !dumped {
+			resting := mayDumpAhead(pids, b.Init)
+			sleeps = func(pid int) bool { return slices.Contains(resting, pid) }
+		}
 		pids = slices.DeleteFunc(pids, sleeps)
 		g := m.dumper.guest(b, stableUnless(false))
 		defer g.Close()
