@@ -1,6 +1,7 @@
 package sequence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,15 +172,18 @@ func (w *world) step(line string) bool {
 	w.logf("%s", line)
 	line, required := strings.CutPrefix(line, "! ")
 	var r result
+	var first string // a failed attempt may have spoiled the later ones
 	attempt := func() bool {
 		w.look()
 		r = skipped
 		if args := w.resolve(strings.Fields(line)); !slices.Contains(args, "") {
 			r = w.perform(args, !required)
+			first = cmp.Or(first, w.said)
 		}
 		return r == done || !required
 	}
 	if !w.persist(attempt) {
+		w.logf("    at first: %s", first)
 		w.fail(unexpected, "'%s' does not succeed: %s", line, w.said)
 	}
 	return r != skipped
