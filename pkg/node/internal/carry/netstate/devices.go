@@ -72,7 +72,7 @@ func surveyDevices(g *carry.Guest, families []family, like *survey) (map[string]
 			continue
 		}
 		answers, err := askEthtool(g, f, command)
-		if err != nil {
+		if err != nil && err != errUnanswered {
 			return nil, err
 		}
 		for _, l := range all {
@@ -123,7 +123,7 @@ func readSettings(g *carry.Guest) (map[string]settings, error) {
 	for _, l := range all {
 		s := settings{
 			Flags: l.rareFlags, Attrs: l.raw.Only(rareAttrs...), OtherNames: l.raw.Get(unix.IFLA_PROP_LIST), Listed: listed[l.index],
-			On: bitNames(offloads[l.Name].Get(unix.ETHTOOL_A_FEATURES_WANTED)),
+			On: offloads[l.Name].wanted,
 		}
 		if l.Name == "lo" { // that of an interface is in the record
 			s.Attrs = append(s.Attrs, l.raw.Only(unix.IFLA_ADDRESS)...)

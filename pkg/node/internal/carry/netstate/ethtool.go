@@ -30,38 +30,77 @@ func ethtoolSetting(command byte) string {
 	return fmt.Sprintf("the ethtool setting %d", command)
 }
 
-// askEthtool returns the answers by device.
+// askEthtool returns the answers by device. Their sets of bits have no names: with them, an answer can be larger than [nlmsg.SureSize].
 func askEthtool(g *carry.Guest, f family, command byte) (map[string]nlmsg.Attrs, error) {
 	if !slices.Contains(f.dumps, command) {
 		return nil, nil
 	}
-	all, err := request{protocol: unix.NETLINK_GENERIC, Message: nlmsg.Message{Type: f.id, Flags: unix.NLM_F_DUMP, Header: f.header(command)}}.ask(g)
+	var none nlmsg.Attrs
+	compact := none.Nest(ethtoolHeader, none.AddUint32(unix.ETHTOOL_A_HEADER_FLAGS, unix.ETHTOOL_FLAG_COMPACT_BITSETS))
+	all, err := request{protocol: unix.NETLINK_GENERIC, Message: nlmsg.Message{Type: f.id, Flags: unix.NLM_F_DUMP, Header: f.header(command), Attrs: compact}}.ask(g)
 	answers := map[string]nlmsg.Attrs{}
 	for _, m := range all {
 		name := m.Attrs.Get(ethtoolHeader).Text(unix.ETHTOOL_A_HEADER_DEV_NAME)
 		answers[name] = append(answers[name], m.Attrs.Without(ethtoolHeader)...)
 	}
-	if err == errUnanswered {
-		err = nil
-	}
 	return answers, err
 }
 
-// readOffloads returns the sets of them by device.
-func readOffloads(g *carry.Guest) (map[string]nlmsg.Attrs, error) {
+// offloads are those of one device, by name: their numbers differ between kernels.
+type offloads struct{ wanted, active []string }
+
+// readOffloads returns them by device.
+func readOffloads(g *carry.Guest) (map[string]offloads, error) {
 	all, err := families(g)
 	if err != nil {
 		return nil, err
 	}
-	return askEthtool(g, named(all, ethtool), unix.ETHTOOL_MSG_FEATURES_GET)
+	f := named(all, ethtool)
+	answers, err := askEthtool(g, f, unix.ETHTOOL_MSG_FEATURES_GET)
+	var names []string
+	if err == nil && len(answers) > 0 {
+		names, err = offloadNames(g, f)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the offloads: %w", err)
+	}
+	found := map[string]offloads{}
+	for device, a := range answers {
+		found[device] = offloads{bitNames(a.Get(unix.ETHTOOL_A_FEATURES_WANTED), names), bitNames(a.Get(unix.ETHTOOL_A_FEATURES_ACTIVE), names)}
+	}
+	return found, nil
 }
 
-// bitNames lists the bits that are set. Their numbers differ between kernels.
-func bitNames(set nlmsg.Attrs) (names []string) {
-	for bit := range set.Get(unix.ETHTOOL_A_BITSET_BITS).All {
-		names = append(names, bit.Value.Text(unix.ETHTOOL_A_BITSET_BIT_NAME))
+// offloadNames returns them in the order of their numbers.
+func offloadNames(g *carry.Guest, f family) ([]string, error) {
+	const featureStrings = 4 // ETH_SS_FEATURES
+	type key struct{}
+	return carry.Keep(g, key{}, func() (names []string, err error) {
+		var none nlmsg.Attrs
+		all, err := request{protocol: unix.NETLINK_GENERIC, Message: nlmsg.Message{Type: f.id, Header: f.header(unix.ETHTOOL_MSG_STRSET_GET), Attrs: none.
+			Nest(ethtoolHeader, nil).
+			Nest(unix.ETHTOOL_A_STRSET_STRINGSETS, none.Nest(unix.ETHTOOL_A_STRINGSETS_STRINGSET, none.AddUint32(unix.ETHTOOL_A_STRINGSET_ID, featureStrings)))}}.ask(g)
+		for _, m := range all {
+			for s := range m.Attrs.Get(unix.ETHTOOL_A_STRSET_STRINGSETS).Get(unix.ETHTOOL_A_STRINGSETS_STRINGSET).Get(unix.ETHTOOL_A_STRINGSET_STRINGS).All {
+				names = append(names, s.Value.Text(unix.ETHTOOL_A_STRING_VALUE))
+			}
+		}
+		if err == nil && len(names) == 0 {
+			err = errUnanswered
+		}
+		return names, err
+	})
+}
+
+// bitNames lists the bits that are set.
+func bitNames(set nlmsg.Attrs, names []string) (found []string) {
+	words := set.Get(unix.ETHTOOL_A_BITSET_VALUE)
+	for bit, name := range names[:min(len(names), len(words)/4*32)] {
+		if native.Uint32(words[bit/32*4:])>>(bit%32)&1 != 0 {
+			found = append(found, name)
+		}
 	}
-	return names
+	return found
 }
 
 func setOffloads(g *carry.Guest, name string, on, off []string) error {

@@ -1,7 +1,9 @@
 package netstate
 
 import (
+	"errors"
 	"os"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -9,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -53,6 +56,40 @@ func TestUsedNamespaceIsLikeANewOne(t *testing.T) {
 		var u Devices
 		if err := u.Save(g); err != nil || len(u.Changed) > 0 {
 			t.Errorf("its devices have %+v, %v", u.Changed, err)
+		}
+		return err
+	})
+}
+
+func TestOffloadsWhileMemoryIsShort(t *testing.T) {
+	defer func(size int) { nlmsg.ReadSize = size }(nlmsg.ReadSize)
+	nlmsg.ReadSize = nlmsg.SureSize
+	inUse(t, func(g *carry.Guest) error {
+		if err := setOffloads(g, device, nil, []string{"highdma"}); err != nil {
+			return err
+		}
+		var u Devices
+		err := u.Save(g)
+		if want := map[string]settings{device: {Off: []string{"highdma"}}}; !reflect.DeepEqual(u.Changed, want) {
+			t.Errorf("its devices have %+v, want %+v", u.Changed, want)
+		}
+		have, _ := readSettings(g)
+		if on := have[device].On; !slices.Contains(on, "tx-scatter-gather") || slices.Contains(on, "highdma") {
+			t.Errorf("%s has %q", device, on)
+		}
+		return err
+	})
+}
+
+func TestDumpThatIsCutShortIsAnError(t *testing.T) {
+	defer func(size int) { nlmsg.ReadSize = size }(nlmsg.ReadSize)
+	nlmsg.ReadSize = nlmsg.SureSize
+	inUse(t, func(g *carry.Guest) error {
+		all, err := families(g)
+		f := named(all, ethtool)
+		withNames := nlmsg.Message{Type: f.id, Flags: unix.NLM_F_DUMP, Header: f.header(unix.ETHTOOL_MSG_FEATURES_GET)}
+		if _, err := (request{protocol: unix.NETLINK_GENERIC, Message: withNames}).ask(g); !errors.Is(err, unix.EMSGSIZE) {
+			t.Errorf("the answer is %v", err)
 		}
 		return err
 	})

@@ -80,7 +80,7 @@ func requests(g *carry.Guest, families []family) []request {
 	return all
 }
 
-// errUnanswered stands for any error with which the kernel answers a request: it lacks the table, or wants arguments.
+// errUnanswered stands for the errors with which the kernel says that it lacks a table, or wants arguments: all but those of a lack of room.
 var errUnanswered = errors.New("unanswered")
 
 func (r request) ask(g *carry.Guest) ([]nlmsg.Message, error) {
@@ -91,7 +91,7 @@ func (r request) ask(g *carry.Guest) ([]nlmsg.Message, error) {
 		return nil, err
 	}
 	all, err := c.Ask(r.Message, len(r.Header))
-	if _, fromKernel := err.(unix.Errno); fromKernel {
+	if e, fromKernel := err.(unix.Errno); fromKernel && e != unix.EMSGSIZE && e != unix.ENOBUFS && e != unix.ENOMEM {
 		err = errUnanswered
 	}
 	return all, err

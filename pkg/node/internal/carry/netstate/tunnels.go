@@ -110,7 +110,7 @@ func (*Tunnels) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			why, remedy = "is a tun device", carry.NeedsCRIU
 		case f&(unix.IFF_NAPI|unix.IFF_NAPI_FRAGS) != 0:
 			why = "uses NAPI"
-		case slices.Contains(bitNames(offloads[l.Name].Get(unix.ETHTOOL_A_FEATURES_ACTIVE)), "tx-checksum-ip-generic"): // each of them needs that one
+		case slices.Contains(offloads[l.Name].active, "tx-checksum-ip-generic"): // each of them needs that one
 			why = "has the offloads of TUNSETOFFLOAD"
 		case !held && (l.carrier || !l.tunIs(unix.IFLA_TUN_PERSIST)):
 			why = "is attached to a descriptor that no process has open as " + TunPath

@@ -23,6 +23,13 @@ type Conn struct {
 	write func(fd int, data []byte) error
 }
 
+// ReadSize is the largest datagram of a new connection. The kernel makes those of a dump that large only while it has contiguous memory to spare,
+// and else of [SureSize]. A dump ends at an object that does not fit, with EMSGSIZE or silently. Tests set the lower size.
+var ReadSize = 32 << 10
+
+// SureSize is what a page holds beside the kernel's own data.
+const SureSize = 3776
+
 // Open connects to a protocol in the calling thread's network namespace.
 func Open(protocol int) (*Conn, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
@@ -32,7 +39,7 @@ func Open(protocol int) (*Conn, error) {
 	const largestBatch = 256 << 20
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, largestBatch) // else Do reports EMSGSIZE
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
-	return &Conn{fd, make([]byte, 32<<10), write}, nil
+	return &Conn{fd, make([]byte, ReadSize), write}, nil
 }
 
 func write(fd int, data []byte) error {
