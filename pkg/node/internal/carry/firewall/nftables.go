@@ -40,6 +40,8 @@ type table struct {
 	Objects  []object
 	Elements []nlmsg.Attrs
 	Rules    []object // chain by chain, in order
+
+	chainUses map[string]uint64 // as the kernel counts them
 }
 
 type object struct {
@@ -79,6 +81,7 @@ func (t *table) list(g *carry.Guest, command uint16, filter nlmsg.Attrs) ([]nlms
 }
 
 func (t *table) read(g *carry.Guest) error {
+	t.chainUses = map[string]uint64{}
 	for command, k := range objectKinds {
 		all, err := t.list(g, command, nil)
 		if err != nil {
@@ -88,6 +91,9 @@ func (t *table) read(g *carry.Guest) error {
 			o := object{command, m.Attrs.BigEndian(k.handle), m.Attrs.Without(k.handle).Without(k.dumpOnly...)}
 			if command == unix.NFT_MSG_NEWOBJ && o.Attrs.BigEndian(unix.NFTA_OBJ_TYPE) == unix.NFT_OBJECT_QUOTA {
 				o.Attrs = o.Attrs.Without(unix.NFTA_OBJ_DATA).Nest(unix.NFTA_OBJ_DATA, expressionRequest("quota", o.Attrs.Get(unix.NFTA_OBJ_DATA)))
+			}
+			if command == unix.NFT_MSG_NEWCHAIN {
+				t.chainUses[m.Attrs.Text(unix.NFTA_CHAIN_NAME)] = m.Attrs.BigEndian(unix.NFTA_CHAIN_USE)
 			}
 			if command == unix.NFT_MSG_NEWSET {
 				o.Attrs = o.Attrs.AddBE32(unix.NFTA_SET_ID, uint32(o.Handle))
