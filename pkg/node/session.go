@@ -68,7 +68,7 @@ func (a *Agent) session(ctx context.Context) error {
 			continue
 		}
 		if d := diag.Of(err); d == cluster.Diagnose(cluster.CodeRevoked, cluster.Ref{Kind: string(identity.Node), Name: a.cfg.Name}) {
-			err = fmt.Errorf("%w; to join again, give this host the token of 'vzctl-cluster node token --name %s'", err, a.cfg.Name)
+			err = fmt.Errorf("%w; unless another host has taken the name, join again: give this host the token of 'vzctl-cluster node token --name %s'", err, a.cfg.Name)
 		}
 		a.log.Warn("no session", "master", addr, "err", err)
 		a.guide.Follow(ctx, addr, err, a.cfg.Identity.Authorities())
