@@ -31,18 +31,13 @@ func (w *Worker) AwaitStallOf(ctx context.Context, limit time.Duration, tasks fu
 			return false
 		case <-tick.C:
 		}
-		if w.serving.Load() > 0 || runnable(w.pid) {
+		if w.serving.Load() > 0 || proc.Runnable(w.pid) {
 			last, idle = "", -1
-		} else if now := w.activity(); now != last || slices.ContainsFunc(tasks(), runnable) {
+		} else if now := w.activity(); now != last || slices.ContainsFunc(tasks(), proc.Runnable) {
 			last, idle = now, -1
 		}
 	}
 	return true
-}
-
-func runnable(tid int) bool {
-	s, _ := proc.ReadStat(tid) // it has ended
-	return s.State == "R"
 }
 
 // activity changes whenever the worker or one of its helpers runs.

@@ -45,7 +45,7 @@ func Resting(pids []int) (resting []int) {
 
 func runnable(tids []int) (n int) {
 	for _, tid := range tids {
-		if stat, _ := proc.ReadStat(tid); stat.State == "R" { // it may have ended
+		if proc.Runnable(tid) {
 			n++
 		}
 	}

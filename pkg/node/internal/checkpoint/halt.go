@@ -74,7 +74,7 @@ func (d *dump) stopCRIU() bool {
 		return false
 	}
 	for end := time.Now().Add(100 * time.Millisecond); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if s, _ := proc.ReadStat(d.worker.Pid()); s.State != "R" { // if it has ended, there is no state
+		if !proc.Runnable(d.worker.Pid()) {
 			break
 		}
 	}

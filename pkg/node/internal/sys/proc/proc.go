@@ -95,6 +95,12 @@ func ReadStat(pid int) (Stat, error) {
 	return parseStat(text)
 }
 
+// Runnable tells whether a thread is on a CPU or waits for one. One that has ended is not.
+func Runnable(tid int) bool {
+	stat, _ := ReadStat(tid)
+	return stat.State == "R"
+}
+
 func parseStat(text string) (Stat, error) {
 	f := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]) // the name before it may hold anything
 	if len(f) < 37 {

@@ -64,7 +64,7 @@ func stopped(tid int, limit time.Duration) (unix.WaitStatus, error) {
 	}
 	for begun := time.Now(); ; {
 		var ws unix.WaitStatus
-		overdue := time.Since(begun) > limit && !runnable(tid) // before the wait, which then tells of a stop
+		overdue := time.Since(begun) > limit && !proc.Runnable(tid) // before the wait, which then tells of a stop
 		got, err := unix.Wait4(tid, &ws, flags, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
@@ -82,11 +82,6 @@ func stopped(tid int, limit time.Duration) (unix.WaitStatus, error) {
 			time.Sleep(100 * time.Microsecond)
 		}
 	}
-}
-
-func runnable(tid int) bool {
-	stat, _ := proc.ReadStat(tid)
-	return stat.State == "R"
 }
 
 func exited(pid int) bool {
