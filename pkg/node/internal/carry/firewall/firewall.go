@@ -103,14 +103,6 @@ func (u *Unit) refusals(g *carry.Guest) (found []cluster.Blocker, err error) {
 	for _, what := range u.uncarried() {
 		found = append(found, blocker("its firewall uses "+what+", whose state cannot be carried"))
 	}
-	for _, t := range u.Tables {
-		if chain := t.incompleteChain(); chain != "" {
-			found = append(found, cluster.Blocker{
-				Code: "firewall", Reason: fmt.Sprintf("the kernel has not listed all rules of its nftables table %q, at chain %q", t.name(), chain),
-				Remedy: "try again, split rules that have very many matches, or " + carry.RestartRemedy,
-			})
-		}
-	}
 	if !g.CRIUHas("socket-creators") && u.looksAtOwners() {
 		all, err := g.Sockets()
 		if err != nil {

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -40,8 +41,6 @@ type table struct {
 	Objects  []object
 	Elements []nlmsg.Attrs
 	Rules    []object // chain by chain, in order
-
-	chainUses map[string]uint64 // as the kernel counts them
 }
 
 type object struct {
@@ -80,8 +79,13 @@ func (t *table) list(g *carry.Guest, command uint16, filter nlmsg.Attrs) ([]nlms
 	return slices.DeleteFunc(all, func(m nlmsg.Message) bool { return m.Attrs.Text(attrTable) != t.name() }), err
 }
 
-func (t *table) read(g *carry.Guest) error {
-	t.chainUses = map[string]uint64{}
+func (t *table) readOnce(g *carry.Guest) error {
+	self, err := t.list(g, unix.NFT_MSG_NEWTABLE, nil)
+	if err != nil || len(self) == 0 {
+		return err
+	}
+	var incomplete error
+	chainUses := map[string]uint64{}
 	for command, k := range objectKinds {
 		all, err := t.list(g, command, nil)
 		if err != nil {
@@ -93,11 +97,13 @@ func (t *table) read(g *carry.Guest) error {
 				o.Attrs = o.Attrs.Without(unix.NFTA_OBJ_DATA).Nest(unix.NFTA_OBJ_DATA, expressionRequest("quota", o.Attrs.Get(unix.NFTA_OBJ_DATA)))
 			}
 			if command == unix.NFT_MSG_NEWCHAIN {
-				t.chainUses[m.Attrs.Text(unix.NFTA_CHAIN_NAME)] = m.Attrs.BigEndian(unix.NFTA_CHAIN_USE)
+				chainUses[m.Attrs.Text(unix.NFTA_CHAIN_NAME)] = m.Attrs.BigEndian(unix.NFTA_CHAIN_USE)
 			}
 			if command == unix.NFT_MSG_NEWSET {
 				o.Attrs = o.Attrs.AddBE32(unix.NFTA_SET_ID, uint32(o.Handle))
-				if err := t.readElements(g, m.Attrs.Text(unix.NFTA_SET_NAME)); err != nil {
+				if err := t.readElements(g, m.Attrs.Text(unix.NFTA_SET_NAME)); errors.Is(err, errIncomplete) {
+					incomplete = err
+				} else if err != nil {
 					return err
 				}
 			}
@@ -108,16 +114,12 @@ func (t *table) read(g *carry.Guest) error {
 	for _, m := range rules {
 		t.Rules = append(t.Rules, object{unix.NFT_MSG_NEWRULE, m.Attrs.BigEndian(unix.NFTA_RULE_HANDLE), ruleRequest(m.Attrs)})
 	}
-	return err
+	return cmp.Or(err, incomplete, t.checkCounts(self[0].Attrs.BigEndian(unix.NFTA_TABLE_USE), chainUses))
 }
 
 func (t *table) readElements(g *carry.Guest, name string) error {
 	set := none.AddText(unix.NFTA_SET_ELEM_LIST_SET, name)
-	parts, err := t.list(g, unix.NFT_MSG_NEWSETELEM, set)
-	var elements []nlmsg.Attr
-	for _, m := range parts {
-		elements = slices.AppendSeq(elements, m.Attrs.Get(unix.NFTA_SET_ELEM_LIST_ELEMENTS).All)
-	}
+	elements, err := t.listElements(g, set)
 	isEnd := func(e nlmsg.Attr) bool {
 		return e.Value.BigEndian(unix.NFTA_SET_ELEM_FLAGS)&unix.NFT_SET_ELEM_INTERVAL_END != 0
 	}

@@ -1,27 +1,76 @@
 package firewall
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 )
 
-// incompleteChain names a chain of which the kernel has not listed every rule, or returns "". The list of rules ends without an error at one that
-// does not fit a datagram (see [nlmsg.ReadSize]), but the kernel counts each chain's uses: its rules, and the verdicts that lead to it.
-func (t *table) incompleteChain() string {
-	left := maps.Clone(t.chainUses)
-	follow := func(data nlmsg.Attrs) {
-		if chain := data.Get(unix.NFTA_DATA_VERDICT).Text(unix.NFTA_VERDICT_CHAIN); left[chain] > 0 {
-			left[chain]--
+// The kernel's lists of nftables objects can lack some without an error. This file makes sure that they don't.
+
+var errIncomplete = errors.New("the kernel has not listed all of it")
+
+// mostReads bounds how often one table or set is read.
+const mostReads = 4
+
+// read fills in the table's contents. Only if rules are being changed meanwhile may they be incomplete without an error.
+func (t *table) read(g *carry.Guest) (err error) {
+	var generation nlmsg.Attrs
+	for try := range mostReads {
+		if try == mostReads-1 {
+			generation = rulesGeneration(g)
+		}
+		*t = table{Family: t.Family, Attrs: t.Attrs}
+		if err = t.readOnce(g); !errors.Is(err, errIncomplete) {
+			return err
 		}
 	}
-	for _, r := range t.Rules {
-		if chain := r.Attrs.Text(unix.NFTA_RULE_CHAIN); left[chain] > 0 {
-			left[chain]--
+	if now := rulesGeneration(g); now != nil && generation != nil && !bytes.Equal(now, generation) {
+		return nil
+	}
+	return err
+}
+
+// rulesGeneration changes with each transaction. It is nil if the kernel does not tell.
+func rulesGeneration(g *carry.Guest) nlmsg.Attrs {
+	c, err := g.Netlink(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return nil
+	}
+	request := new(table).message(unix.NFT_MSG_GETGEN, 0, nil)
+	if all, _ := c.Ask(request, len(request.Header)); len(all) > 0 {
+		return all[0].Attrs.Get(unix.NFTA_GEN_ID)
+	}
+	return nil
+}
+
+// checkCounts compares what was listed with what the kernel counts: a list ends at an object that does not fit a datagram (see [nlmsg.ReadSize]).
+// A table is used by its objects, but for anonymous sets. A chain is used by its rules, by the verdicts that lead to it, and by its binding.
+func (t *table) checkCounts(tableUses uint64, chainUses map[string]uint64) error {
+	counted := map[string]uint64{}
+	follow := func(data nlmsg.Attrs) { counted[data.Get(unix.NFTA_DATA_VERDICT).Text(unix.NFTA_VERDICT_CHAIN)]++ }
+	var objects uint64
+	for _, o := range t.Objects {
+		if o.Command != unix.NFT_MSG_NEWSET || o.Attrs.BigEndian(unix.NFTA_SET_FLAGS)&unix.NFT_SET_ANONYMOUS == 0 {
+			objects++
 		}
+		if o.Command == unix.NFT_MSG_NEWCHAIN && o.Attrs.BigEndian(chainFlags)&chainBinding != 0 {
+			counted[o.Attrs.Text(unix.NFTA_CHAIN_NAME)]++
+		}
+	}
+	if objects < tableUses {
+		return fmt.Errorf("%w: a chain or flowtable has very many devices", errIncomplete)
+	}
+	for _, r := range t.Rules {
+		counted[r.Attrs.Text(unix.NFTA_RULE_CHAIN)]++
 		for e := range r.Attrs.Get(unix.NFTA_RULE_EXPRESSIONS).All {
 			if e.Value.Text(unix.NFTA_EXPR_NAME) == "immediate" {
 				follow(e.Value.Get(unix.NFTA_EXPR_DATA).Get(unix.NFTA_IMMEDIATE_DATA))
@@ -33,24 +82,47 @@ func (t *table) incompleteChain() string {
 			follow(e.Value.Get(unix.NFTA_SET_ELEM_DATA))
 		}
 	}
-	expiring := slices.ContainsFunc(t.Objects, object.expiringVerdicts)
-	for _, o := range t.Objects {
-		if o.Command != unix.NFT_MSG_NEWCHAIN || expiring && o.Attrs.Get(unix.NFTA_CHAIN_HOOK) == nil { // no verdict leads to a chain with a hook
-			continue
-		}
-		var binding uint64
-		if o.Attrs.BigEndian(chainFlags)&chainBinding != 0 {
-			binding = 1
-		}
-		if name := o.Attrs.Text(unix.NFTA_CHAIN_NAME); left[name] > binding {
-			return name
+	for _, name := range slices.Sorted(maps.Keys(chainUses)) {
+		if counted[name] < chainUses[name] {
+			return fmt.Errorf("%w, at chain %q: a rule has very many matches, or a jump in a map has just expired", errIncomplete, name)
 		}
 	}
-	return ""
+	return nil
 }
 
-// expiringVerdicts tells a map whose elements may still use a chain when they have expired and are no longer listed.
-func (o object) expiringVerdicts() bool {
-	return o.Command == unix.NFT_MSG_NEWSET && o.Attrs.BigEndian(unix.NFTA_SET_DATA_TYPE) == unix.NFT_DATA_VERDICT &&
-		o.Attrs.BigEndian(unix.NFTA_SET_FLAGS)&unix.NFT_SET_TIMEOUT != 0
+// listElements returns those of a set. The kernel continues a list after as many elements as it has given, so it skips some if it has removed
+// expired ones or resized the set between two datagrams. A list that may have filled one counts once it has all that lasts of the one before it.
+func (t *table) listElements(g *carry.Guest, set nlmsg.Attrs) (elements []nlmsg.Attr, err error) {
+	var since time.Time
+	for try := range mostReads {
+		before, begun := elements, time.Now()
+		parts, err := t.list(g, unix.NFT_MSG_NEWSETELEM, set)
+		elements = nil
+		filled := 0
+		for _, m := range parts {
+			list := m.Attrs.Get(unix.NFTA_SET_ELEM_LIST_ELEMENTS)
+			elements, filled = slices.AppendSeq(elements, list.All), filled+len(list)
+		}
+		if err != nil || filled < nlmsg.SureSize/2 || try > 0 && hasAll(elements, before, time.Since(since)) {
+			return elements, err
+		}
+		since = begun
+	}
+	return elements, fmt.Errorf("%w: the set %q keeps changing", errIncomplete, set.Text(unix.NFTA_SET_ELEM_LIST_SET))
+}
+
+// hasAll tells whether a list has each element of an earlier one that has not expired in the time between them.
+func hasAll(list, earlier []nlmsg.Attr, between time.Duration) bool {
+	const keyEnd, ticks = 10, 50 * time.Millisecond // NFTA_SET_ELEM_KEY_END; the kernel's clock is coarse
+	key := func(e nlmsg.Attr) string {
+		return string(e.Value.Only(unix.NFTA_SET_ELEM_KEY, keyEnd, unix.NFTA_SET_ELEM_FLAGS))
+	}
+	has := make(map[string]bool, len(list))
+	for _, e := range list {
+		has[key(e)] = true
+	}
+	return !slices.ContainsFunc(earlier, func(e nlmsg.Attr) bool {
+		expired := e.Value.Get(unix.NFTA_SET_ELEM_EXPIRATION) != nil && e.Value.BigEndian(unix.NFTA_SET_ELEM_EXPIRATION) <= uint64((between+ticks).Milliseconds())
+		return !expired && !has[key(e)]
+	})
 }

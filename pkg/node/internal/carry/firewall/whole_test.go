@@ -1,0 +1,145 @@
+package firewall
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+)
+
+// withRules moves the test into a new namespace, and loads a script of nft there.
+func withRules(t *testing.T, script string) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("a network namespace needs root")
+	}
+	runtime.LockOSThread() // never unlocked: the thread goes with the test
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	load(t, script)
+}
+
+func load(t *testing.T, script string) {
+	t.Helper()
+	nft := exec.CommandContext(t.Context(), "nft", "-f", "-")
+	nft.Stdin = strings.NewReader(script)
+	if out, err := nft.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+func shortOfMemory(t *testing.T) {
+	t.Helper()
+	size := nlmsg.ReadSize
+	t.Cleanup(func() { nlmsg.ReadSize = size })
+	nlmsg.ReadSize = nlmsg.SureSize
+}
+
+// saved returns the one table that a migration would carry.
+func saved() (tab table, err error) {
+	err = here(func(g *carry.Guest) error {
+		u, err := readRules(g)
+		if err == nil {
+			tab = u.Tables[0]
+			err = carry.Refuse(u.refusals(g))
+		}
+		return err
+	})
+	return tab, err
+}
+
+func repeated(n int, text func(i int) string) string {
+	all := make([]string, n)
+	for i := range all {
+		all[i] = text(i)
+	}
+	return strings.Join(all, ", ")
+}
+
+func TestTablesAreReadWholeOrNotAtAll(t *testing.T) {
+	const hook = "type filter hook input priority 0;"
+	large := strings.Repeat("counter ", 120)
+	for name, c := range map[string]struct {
+		script string
+		rules  int
+	}{
+		"every kind of use": {`table ip t {
+			map ports { type inet_service : verdict; elements = { 1 : jump a, 2 : goto b, 3 : drop }; }
+			counter seen {}
+			chain in { ` + hook + ` tcp dport vmap @ports; udp dport vmap { 1 : jump a, 5-9 : jump b }; jump { counter; jump a; }; goto b; }
+			chain a { counter name seen; }
+			chain b { jump a; ` + large + `; drop; }
+		}`, 10},
+		"verdicts that expire": {`table ip t {
+			map ports { type inet_service : verdict; flags timeout; elements = { 1 timeout 1h : jump b }; }
+			chain in { ` + hook + ` jump b; }
+			chain b { tcp dport 22 accept; ` + large + `; drop; }
+		}`, 4},
+		"first rule": {`table ip t { chain in { ` + hook + large + `; drop; }; }`, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRules(t, c.script)
+			if tab, err := saved(); len(tab.Rules) != c.rules || err != nil {
+				t.Errorf("%d rules, %v", len(tab.Rules), err)
+			}
+			shortOfMemory(t)
+			if tab, err := saved(); len(tab.Rules) != c.rules && err == nil {
+				t.Errorf("while memory is short: %d rules", len(tab.Rules))
+			}
+			if h, err := ReadHost(func(string) bool { return false }); err == nil && (len(h.Tables) != 1 || len(h.Tables[0].nft.Rules) != c.rules) {
+				t.Errorf("of a host, while memory is short: %d tables, without an error", len(h.Tables))
+			}
+		})
+	}
+}
+
+func TestChainOfManyDevicesIsNotLeftOut(t *testing.T) {
+	name := func(i int) string { return fmt.Sprintf("device-name-%03d", i) }
+	withRules(t, "")
+	for i := 0; i < 200; i += 2 {
+		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name(i)}, PeerName: name(i + 1)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	load(t, "table netdev t { chain a { type filter hook ingress devices = { "+repeated(200, name)+" } priority 0; policy drop; }; }")
+	if tab, err := saved(); len(tab.Objects) != 1 || err != nil {
+		t.Errorf("%d objects, %v", len(tab.Objects), err)
+	}
+	shortOfMemory(t)
+	if tab, err := saved(); len(tab.Objects) != 1 && err == nil {
+		t.Errorf("while memory is short: %d objects", len(tab.Objects))
+	}
+}
+
+// The kernel goes on with a list after as many elements as it has given, also if it has removed some of those meanwhile.
+func TestExpiringElementsHideNoOthers(t *testing.T) {
+	const n = 3000
+	withRules(t, "table ip t { set s { type ipv4_addr; flags timeout; gc-interval 100ms; elements = { "+
+		repeated(n, func(i int) string {
+			return fmt.Sprintf("10.0.%d.%d, 11.0.%[1]d.%[2]d timeout %dms", i/250, i%250, 200+i)
+		})+" }; }; }")
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
+		tab, err := saved()
+		lasting := map[string]bool{}
+		for _, part := range tab.Elements {
+			for e := range part.Get(unix.NFTA_SET_ELEM_LIST_ELEMENTS).All {
+				if key := e.Value.Get(unix.NFTA_SET_ELEM_KEY).Get(unix.NFTA_DATA_VALUE); key[0] == 10 {
+					lasting[string(key)] = true
+				}
+			}
+		}
+		if len(lasting) != n || err != nil {
+			t.Fatalf("%d of %d lasting elements, %v", len(lasting), n, err)
+		}
+	}
+}
