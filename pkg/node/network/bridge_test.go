@@ -1,6 +1,7 @@
 package network
 
 import (
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -55,5 +56,20 @@ func TestClosedPortSurvivesABridgeRestart(t *testing.T) {
 	must(t, OpenPort(c))
 	if send(t, payload, 1); seen(in, payload, 1) != 1 {
 		t.Error("the reopened port lets nothing in")
+	}
+}
+
+func TestDevicesWithManyNamesAreListed(t *testing.T) {
+	bridged(t)
+	ipLink(t, "add vx0 type vxlan id 77 dstport 4789")
+	for i := range 30 {
+		ipLink(t, fmt.Sprintf("property add dev br0 altname b%0120d", i))
+		ipLink(t, fmt.Sprintf("property add dev vx0 altname v%0120d", i))
+	}
+	if all, err := hostBridges(); len(all) != 1 || err != nil {
+		t.Errorf("%d bridges, %v", len(all), err)
+	}
+	if all, err := ownVNIs(); len(all) != 1 || all[0] != 77 || err != nil {
+		t.Errorf("the VNIs are %v, %v", all, err)
 	}
 }

@@ -3,6 +3,7 @@ package network
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -66,27 +67,31 @@ func isHostBridge(l netlink.Link) bool {
 	return l.Type() == "bridge" && !cluster.IsNetworkBridge(l.Attrs().Name)
 }
 
-// hostBridges lists the bridges but those of created networks. The kernel filters, since a full node has thousands of other devices.
-func hostBridges() (all []netlink.Link, err error) {
+// linksOfKind lists the devices of one kind. The kernel filters, since a full node has thousands of other devices; but not if it does not know the kind.
+func linksOfKind(name string) (all []netlink.Link, err error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
 	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
+	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(nl.RTEXT_FILTER_VF))) // without a mask the list silently ends at a large device
 	kind := nl.NewRtAttr(unix.IFLA_LINKINFO, nil)
-	kind.AddRtAttr(unix.IFLA_INFO_KIND, nl.ZeroTerminated("bridge"))
+	kind.AddRtAttr(unix.IFLA_INFO_KIND, nl.ZeroTerminated(name))
 	req.AddData(kind)
 	replies, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
-	if err != nil {
-		return nil, err
-	}
 	for _, reply := range replies {
-		l, err := netlink.LinkDeserialize(nil, reply)
-		if err != nil {
-			return nil, err
-		}
-		if isHostBridge(l) {
+		l, failure := netlink.LinkDeserialize(nil, reply)
+		if err = errors.Join(err, failure); failure == nil && l.Type() == name {
 			all = append(all, l)
 		}
 	}
-	return all, nil
+	return all, err
+}
+
+// hostBridges lists the bridges but those of created networks.
+func hostBridges() ([]netlink.Link, error) {
+	all, err := linksOfKind("bridge")
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(l netlink.Link) bool { return !isHostBridge(l) }), nil
 }
 
 // Watch calls changed when [Host.Sync] may have something new to say or to repair, until the context ends.

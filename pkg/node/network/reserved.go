@@ -10,7 +10,6 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -83,18 +82,11 @@ func reserveOwn(own cluster.Reserved) error {
 
 // ownVNIs lists those of all VXLAN devices, such as the one that joins the default bridges: what a guest sent into it would pass no filter.
 func ownVNIs() (all []int, err error) {
-	req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
-	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
-	kind := nl.NewRtAttr(unix.IFLA_LINKINFO, nil) // the kernel leaves other devices out, unless it does not know the kind
-	kind.AddRtAttr(nl.IFLA_INFO_KIND, nl.NonZeroTerminated("vxlan"))
-	req.AddData(kind)
-	replies, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
-	for _, reply := range replies {
-		l, failure := netlink.LinkDeserialize(nil, reply)
+	links, err := linksOfKind("vxlan")
+	for _, l := range links {
 		if v, ok := l.(*netlink.Vxlan); ok {
 			all = append(all, v.VxlanId)
 		}
-		err = errors.Join(err, failure)
 	}
 	return all, err
 }

@@ -3,6 +3,8 @@ package carry
 import (
 	"cmp"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 )
 
@@ -25,7 +27,7 @@ func (g *Guest) Netlink(protocol int) (*nlmsg.Conn, error) {
 func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Message, err error) {
 	c, err := g.Netlink(protocol)
 	if err == nil {
-		all, err = c.Dump(nlmsg.Message{Type: typ, Header: header}, len(header))
+		all, err = c.Dump(withRoom(protocol, nlmsg.Message{Type: typ, Header: header}), len(header))
 	}
 	if nlmsg.Unsupported(err) {
 		return nil, nil
@@ -37,10 +39,19 @@ func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Messa
 func (g *Guest) Visit(protocol int, request nlmsg.Message, visit func(nlmsg.Message) error) error {
 	c, err := g.Netlink(protocol)
 	if err == nil {
-		err = c.Visit(request, len(request.Header), func(m nlmsg.Message) error { return cmp.Or(g.Err(), visit(m)) })
+		err = c.Visit(withRoom(protocol, request), len(request.Header), func(m nlmsg.Message) error { return cmp.Or(g.Err(), visit(m)) })
 	}
 	if nlmsg.Unsupported(err) {
 		return nil
 	}
 	return err
+}
+
+// withRoom gives a dump of devices a filter mask. Only then does the kernel make room for the largest one, and else the list silently ends there.
+func withRoom(protocol int, request nlmsg.Message) nlmsg.Message {
+	const virtualFunctions = 1 // RTEXT_FILTER_VF; a container's devices have none
+	if protocol == unix.NETLINK_ROUTE && request.Type == unix.RTM_GETLINK {
+		request.Attrs = request.Attrs.AddUint32(unix.IFLA_EXT_MASK, virtualFunctions)
+	}
+	return request
 }

@@ -2,6 +2,8 @@ package netstate
 
 import (
 	"errors"
+	"fmt"
+	"net"
 	"os"
 	"reflect"
 	"slices"
@@ -90,6 +92,39 @@ func TestDumpThatIsCutShortIsAnError(t *testing.T) {
 		withNames := nlmsg.Message{Type: f.id, Flags: unix.NLM_F_DUMP, Header: f.header(unix.ETHTOOL_MSG_FEATURES_GET)}
 		if _, err := (request{protocol: unix.NETLINK_GENERIC, Message: withNames}).ask(g); !errors.Is(err, unix.EMSGSIZE) {
 			t.Errorf("the answer is %v", err)
+		}
+		return err
+	})
+}
+
+func TestLargeDeviceHidesNone(t *testing.T) {
+	for names, readable := range map[int]bool{30: true, 270: false} {
+		inUse(t, func(g *carry.Guest) error {
+			lo, err := netlink.LinkByName("lo")
+			for i := 0; i < names && err == nil; i++ {
+				err = netlink.LinkAddAltName(lo, fmt.Sprintf("%0121d", i))
+			}
+			if all, err := links(g); readable && len(all) != 3 || !readable && !errors.Is(err, unix.EMSGSIZE) {
+				t.Errorf("with %d other names: %d devices, %v", names, len(all), err)
+			}
+			return err
+		})
+	}
+}
+
+func TestLargeRouteEndsItsDump(t *testing.T) {
+	defer func(size int) { nlmsg.ReadSize = size }(nlmsg.ReadSize)
+	nlmsg.ReadSize = nlmsg.SureSize
+	inUse(t, func(g *carry.Guest) error {
+		l, err := netlink.LinkByName(device)
+		_, to, _ := net.ParseCIDR("fd01::/64")
+		for i := 1; i < 200 && err == nil; i++ {
+			err = netlink.RouteAppend(&netlink.Route{LinkIndex: l.Attrs().Index, Dst: to, Gw: net.ParseIP(fmt.Sprintf("fe80::%d", i))})
+		}
+		for range 2 {
+			if all, err := g.Dump(unix.NETLINK_ROUTE, unix.RTM_GETROUTE, make([]byte, unix.SizeofRtMsg)); !errors.Is(err, unix.EMSGSIZE) {
+				t.Errorf("%d routes, %v", len(all), err)
+			}
 		}
 		return err
 	})

@@ -3,6 +3,7 @@ package nlmsg
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"syscall"
 
@@ -21,6 +22,7 @@ type Conn struct {
 	fd    int
 	buf   []byte
 	write func(fd int, data []byte) error
+	stuck *bool // in a dump that cannot go on
 }
 
 // ReadSize is the largest datagram of a new connection. The kernel makes those of a dump that large only while it has contiguous memory to spare,
@@ -29,6 +31,8 @@ var ReadSize = 32 << 10
 
 // SureSize is what a page holds beside the kernel's own data.
 const SureSize = 3776
+
+var errTooLarge = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
 
 // Open connects to a protocol in the calling thread's network namespace.
 func Open(protocol int) (*Conn, error) {
@@ -39,7 +43,7 @@ func Open(protocol int) (*Conn, error) {
 	const largestBatch = 256 << 20
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, largestBatch) // else Do reports EMSGSIZE
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
-	return &Conn{fd, make([]byte, ReadSize), write}, nil
+	return &Conn{fd, make([]byte, ReadSize), write, new(bool)}, nil
 }
 
 func write(fd int, data []byte) error {
@@ -48,7 +52,9 @@ func write(fd int, data []byte) error {
 }
 
 // Through returns the same connection, whose requests another function writes.
-func (c *Conn) Through(write func(fd int, data []byte) error) *Conn { return &Conn{c.fd, c.buf, write} }
+func (c *Conn) Through(write func(fd int, data []byte) error) *Conn {
+	return &Conn{c.fd, c.buf, write, c.stuck}
+}
 
 // Close closes the socket.
 func (c *Conn) Close() { unix.Close(c.fd) }
@@ -82,6 +88,9 @@ func (c *Conn) Visit(request Message, headerSize int, visit func(Message) error)
 }
 
 func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) error) (failed error) {
+	if *c.stuck {
+		return errTooLarge
+	}
 	var out []byte
 	for _, m := range requests {
 		out = native.AppendUint32(out, uint32(unix.NLMSG_HDRLEN+len(m.Header)+len(m.Attrs)))
@@ -93,7 +102,7 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 		return os.NewSyscallError("netlink write", err)
 	}
 	for {
-		n, from, err := unix.Recvfrom(c.fd, c.buf, 0)
+		n, from, err := unix.Recvfrom(c.fd, c.buf, unix.MSG_TRUNC)
 		if err == unix.EAGAIN {
 			return failed
 		}
@@ -102,6 +111,9 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 		}
 		if sender, ok := from.(*unix.SockaddrNetlink); !ok || sender.Pid != 0 {
 			continue // from a process in the container
+		}
+		if *c.stuck = n == 0 || n > len(c.buf); *c.stuck { // for a route that does not fit, empty datagrams come for ever
+			return errTooLarge
 		}
 		all, err := syscall.ParseNetlinkMessage(bytes.Clone(c.buf[:align(n)]))
 		if err != nil {
