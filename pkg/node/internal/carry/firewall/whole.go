@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -52,9 +52,33 @@ func rulesGeneration(g *carry.Guest) nlmsg.Attrs {
 	return nil
 }
 
+// uses is what the kernel counts of a table and of its chains.
+type uses struct {
+	table    uint64
+	chains   map[string]uint64
+	unlisted uint64 // at most so many of the latter are by elements that have expired
+}
+
+// expiredVerdicts is how many elements a map may have beyond those listed, until the kernel collects them.
+func expiredVerdicts(set nlmsg.Attrs, listed []nlmsg.Attr) uint64 {
+	if set.BigEndian(unix.NFTA_SET_DATA_TYPE) != unix.NFT_DATA_VERDICT || set.BigEndian(unix.NFTA_SET_FLAGS)&unix.NFT_SET_TIMEOUT == 0 {
+		return 0
+	}
+	if set.Get(setBackend) == nil { // this kernel does not tell the count either
+		return math.MaxUint32
+	}
+	count := set.BigEndian(setCount)
+	for _, e := range listed {
+		if count > 0 && !isEnd(e) {
+			count--
+		}
+	}
+	return count
+}
+
 // checkCounts compares what was listed with what the kernel counts: a list ends at an object that does not fit a datagram (see [nlmsg.ReadSize]).
 // A table is used by its objects, but for anonymous sets. A chain is used by its rules, by the verdicts that lead to it, and by its binding.
-func (t *table) checkCounts(tableUses uint64, chainUses map[string]uint64) error {
+func (t *table) checkCounts(kernel uses) error {
 	counted := map[string]uint64{}
 	follow := func(data nlmsg.Attrs) { counted[data.Get(unix.NFTA_DATA_VERDICT).Text(unix.NFTA_VERDICT_CHAIN)]++ }
 	var objects uint64
@@ -66,7 +90,7 @@ func (t *table) checkCounts(tableUses uint64, chainUses map[string]uint64) error
 			counted[o.Attrs.Text(unix.NFTA_CHAIN_NAME)]++
 		}
 	}
-	if objects < tableUses {
+	if objects < kernel.table {
 		return fmt.Errorf("%w: a chain or flowtable has very many devices", errIncomplete)
 	}
 	for _, r := range t.Rules {
@@ -82,10 +106,16 @@ func (t *table) checkCounts(tableUses uint64, chainUses map[string]uint64) error
 			follow(e.Value.Get(unix.NFTA_SET_ELEM_DATA))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(chainUses)) {
-		if counted[name] < chainUses[name] {
-			return fmt.Errorf("%w, at chain %q: a rule has very many matches, or a jump in a map has just expired", errIncomplete, name)
+	for _, o := range t.Objects {
+		name := o.Attrs.Text(unix.NFTA_CHAIN_NAME)
+		if o.Command != unix.NFT_MSG_NEWCHAIN || counted[name] >= kernel.chains[name] {
+			continue
 		}
+		missing := kernel.chains[name] - counted[name]
+		if missing > kernel.unlisted || o.Attrs.Get(unix.NFTA_CHAIN_HOOK) != nil { // no verdict leads to a chain with a hook
+			return fmt.Errorf("%w, at chain %q: a rule has very many matches", errIncomplete, name)
+		}
+		kernel.unlisted -= missing
 	}
 	return nil
 }

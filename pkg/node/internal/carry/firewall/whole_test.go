@@ -143,3 +143,50 @@ func TestExpiringElementsHideNoOthers(t *testing.T) {
 		}
 	}
 }
+
+// The kernel no longer lists an expired element, but until its next collection it lists the end of its interval and counts its jump.
+func TestExpiredElementsAreLeftBehind(t *testing.T) {
+	const gone, stays = " timeout 10ms", " timeout 1h"
+	for kind, layouts := range map[string][]string{
+		"set s { type ipv4_addr; flags interval,timeout;": {
+			"10.0.0.5" + gone,
+			"10.0.0.5" + gone + ", 10.0.1.5" + stays,
+			"10.0.0.5" + stays + ", 10.0.1.5" + gone,
+			"10.0.0.5" + stays + ", 10.0.0.6" + gone + ", 10.0.0.7" + stays + ", 10.0.0.9" + gone + ", 10.0.0.11" + gone,
+			"0.0.0.0/8" + gone + ", 10.0.1.5" + stays,
+			"10.0.1.5" + stays + ", 255.0.0.0/8" + gone,
+			"10.0.1.5" + gone + ", 255.0.0.0/8" + stays,
+		},
+		"map s { type ipv4_addr : verdict; flags timeout;":                         {"10.0.0.5" + gone + " : jump b, 10.0.0.6" + stays + " : jump b"},
+		"map s { type ipv4_addr : verdict; flags interval,timeout;":                {"10.0.0.0/24" + gone + " : jump b, 10.0.2.0/24" + stays + " : jump b"},
+		"map s { type ipv4_addr . inet_service : verdict; flags interval,timeout;": {"10.0.0.0/24 . 22" + gone + " : jump b"},
+	} {
+		for _, elements := range layouts {
+			t.Run(kind+elements, func(t *testing.T) {
+				withRules(t, "table ip t { chain b { accept; }; "+kind+" elements = { "+elements+" }; }; }")
+				time.Sleep(50 * time.Millisecond)
+				before := listed(t)
+				tab, err := saved()
+				if err != nil {
+					t.Fatal(err)
+				}
+				withRules(t, "")
+				if err := withNetfilter(tab.load); err != nil {
+					t.Fatal(err)
+				}
+				if after := listed(t); after != before || strings.Count(after, stays) != strings.Count(elements, stays) {
+					t.Errorf("it was %s, and is %s", before, after)
+				}
+			})
+		}
+	}
+}
+
+func listed(t *testing.T) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "nft", "--stateless", "list", "ruleset").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return string(out)
+}
