@@ -7,7 +7,9 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -127,6 +129,46 @@ func TestLargeRouteEndsItsDump(t *testing.T) {
 			}
 		}
 		return err
+	})
+}
+
+// The kernel goes on with the list at a position, also if addresses before it have gone.
+func TestVanishingAddressesHideNoOthers(t *testing.T) {
+	const lasting, vanishing = 1000, 100
+	inUse(t, func(g *carry.Guest) error {
+		h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+		if err != nil {
+			return err
+		}
+		defer h.Close()
+		l, err := h.LinkByName(device)
+		address := func(i int) *netlink.Addr {
+			return &netlink.Addr{IPNet: netlink.NewIPNet(net.IPv4(10, 0, byte(i>>8), byte(i)))}
+		}
+		for i := 0; i < vanishing+lasting && err == nil; i++ {
+			err = h.AddrAdd(l, address(i))
+		}
+		if err != nil {
+			return err
+		}
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for i := range vanishing {
+			wg.Go(func() {
+				time.Sleep(time.Duration(i) * 10 * time.Microsecond)
+				if err := h.AddrDel(l, address(i)); err != nil {
+					t.Error(err)
+				}
+			})
+			all, err := g.Dump(unix.NETLINK_ROUTE, unix.RTM_GETADDR, append([]byte{unix.AF_INET}, make([]byte, unix.SizeofIfAddrmsg-1)...))
+			all = slices.DeleteFunc(all, func(m nlmsg.Message) bool {
+				return m.Attrs.BigEndian(unix.IFA_LOCAL)>>24 != 10 || m.Attrs.BigEndian(unix.IFA_LOCAL)&0xffff < vanishing
+			})
+			if wg.Wait(); len(all) != lasting || err != nil {
+				t.Errorf("%d of %d lasting addresses, %v", len(all), lasting, err)
+			}
+		}
+		return nil
 	})
 }
 

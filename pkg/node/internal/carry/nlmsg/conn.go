@@ -23,6 +23,8 @@ type Conn struct {
 	buf   []byte
 	write func(fd int, data []byte) error
 	stuck *bool // in a dump that cannot go on
+	// consistent has a dump repeated if the kernel says that its objects have changed meanwhile. It says so of netfilter's after any transaction.
+	consistent bool
 }
 
 // ReadSize is the largest datagram of a new connection. The kernel makes those of a dump that large only while it has contiguous memory to spare,
@@ -32,7 +34,10 @@ var ReadSize = 32 << 10
 // SureSize is what a page holds beside the kernel's own data.
 const SureSize = 3776
 
-var errTooLarge = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
+var (
+	errTooLarge    = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
+	errInterrupted = errors.New("network devices or addresses keep changing while they are read; try again")
+)
 
 // Open connects to a protocol in the calling thread's network namespace.
 func Open(protocol int) (*Conn, error) {
@@ -43,7 +48,7 @@ func Open(protocol int) (*Conn, error) {
 	const largestBatch = 256 << 20
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, largestBatch) // else Do reports EMSGSIZE
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
-	return &Conn{fd, make([]byte, ReadSize), write, new(bool)}, nil
+	return &Conn{fd, make([]byte, ReadSize), write, new(bool), protocol != unix.NETLINK_NETFILTER}, nil
 }
 
 func write(fd int, data []byte) error {
@@ -53,7 +58,7 @@ func write(fd int, data []byte) error {
 
 // Through returns the same connection, whose requests another function writes.
 func (c *Conn) Through(write func(fd int, data []byte) error) *Conn {
-	return &Conn{c.fd, c.buf, write, c.stuck}
+	return &Conn{c.fd, c.buf, write, c.stuck, c.consistent}
 }
 
 // Close closes the socket.
@@ -77,14 +82,23 @@ func (c *Conn) Dump(request Message, headerSize int) (all []Message, err error) 
 
 // Ask returns the answers to any request.
 func (c *Conn) Ask(request Message, headerSize int) (all []Message, err error) {
-	err = c.exchange([]Message{request}, headerSize, func(m Message) error { all = append(all, m); return nil })
+	const mostTries = 20
+	for range mostTries {
+		all = nil
+		if err = c.exchange([]Message{request}, headerSize, func(m Message) error { all = append(all, m); return nil }); err != errInterrupted {
+			break
+		}
+	}
 	return all, err
 }
 
-// Visit is Dump for one object at a time. After an error of visit the connection can only be closed.
+// Visit is Dump for one object at a time, and may miss some while others change. After an error of visit the connection can only be closed.
 func (c *Conn) Visit(request Message, headerSize int, visit func(Message) error) error {
 	request.Flags |= unix.NLM_F_DUMP
-	return c.exchange([]Message{request}, headerSize, visit)
+	if err := c.exchange([]Message{request}, headerSize, visit); err != errInterrupted {
+		return err
+	}
+	return nil
 }
 
 func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) error) (failed error) {
@@ -120,9 +134,12 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 			return err
 		}
 		for _, m := range all {
+			if c.consistent && m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 && failed == nil {
+				failed = errInterrupted
+			}
 			switch typ := m.Header.Type; {
 			case typ == unix.NLMSG_ERROR || typ == unix.NLMSG_DONE:
-				if len(m.Data) >= 4 && failed == nil && int32(native.Uint32(m.Data)) < 0 {
+				if len(m.Data) >= 4 && (failed == nil || failed == errInterrupted) && int32(native.Uint32(m.Data)) < 0 {
 					failed = unix.Errno(-int32(native.Uint32(m.Data)))
 				}
 			case len(m.Data) >= headerSize:
