@@ -19,8 +19,6 @@ const (
 	tableOwned    = 2
 	chainFlags    = 10
 	chainBinding  = 4
-	setBackend    = 19
-	setCount      = 20
 )
 
 // objectKinds has, by the command that creates an object, the attribute with its handle and those that only dumps have.
@@ -29,7 +27,7 @@ var objectKinds = map[uint16]struct {
 	dumpOnly []uint16
 }{
 	unix.NFT_MSG_NEWCHAIN:     {unix.NFTA_CHAIN_HANDLE, []uint16{unix.NFTA_CHAIN_USE}},
-	unix.NFT_MSG_NEWSET:       {16, []uint16{setBackend, setCount}}, // NFTA_SET_HANDLE
+	unix.NFT_MSG_NEWSET:       {16, []uint16{19, 20}}, // NFTA_SET_HANDLE; _TYPE, _COUNT
 	unix.NFT_MSG_NEWOBJ:       {6, []uint16{unix.NFTA_OBJ_USE}},
 	unix.NFT_MSG_NEWFLOWTABLE: {5, []uint16{4}}, // NFTA_FLOWTABLE_HANDLE; _USE
 }
@@ -67,7 +65,7 @@ func readTables(g *carry.Guest) (all []table, err error) {
 			}
 			return nil, fmt.Errorf("nftables table %q is owned by a process", t.name())
 		}
-		if err := t.read(g); err != nil {
+		if err := t.read(g, (*table).allElements); err != nil {
 			return nil, fmt.Errorf("nftables table %q: %w", t.name(), err)
 		}
 		all = append(all, t)
@@ -81,13 +79,13 @@ func (t *table) list(g *carry.Guest, command uint16, filter nlmsg.Attrs) ([]nlms
 	return slices.DeleteFunc(all, func(m nlmsg.Message) bool { return m.Attrs.Text(attrTable) != t.name() }), err
 }
 
-func (t *table) readOnce(g *carry.Guest) error {
+func (t *table) readOnce(g *carry.Guest, elements elementLister) error {
 	self, err := t.list(g, unix.NFT_MSG_NEWTABLE, nil)
 	if err != nil || len(self) == 0 {
 		return err
 	}
 	var incomplete error
-	counts := uses{table: self[0].Attrs.BigEndian(unix.NFTA_TABLE_USE), chains: map[string]uint64{}}
+	chainUses := map[string]uint64{}
 	for command, k := range objectKinds {
 		all, err := t.list(g, command, nil)
 		if err != nil {
@@ -99,11 +97,11 @@ func (t *table) readOnce(g *carry.Guest) error {
 				o.Attrs = o.Attrs.Without(unix.NFTA_OBJ_DATA).Nest(unix.NFTA_OBJ_DATA, expressionRequest("quota", o.Attrs.Get(unix.NFTA_OBJ_DATA)))
 			}
 			if command == unix.NFT_MSG_NEWCHAIN {
-				counts.chains[m.Attrs.Text(unix.NFTA_CHAIN_NAME)] = m.Attrs.BigEndian(unix.NFTA_CHAIN_USE)
+				chainUses[m.Attrs.Text(unix.NFTA_CHAIN_NAME)] = m.Attrs.BigEndian(unix.NFTA_CHAIN_USE)
 			}
 			if command == unix.NFT_MSG_NEWSET {
 				o.Attrs = o.Attrs.AddBE32(unix.NFTA_SET_ID, uint32(o.Handle))
-				if err := t.readElements(g, m.Attrs, &counts); errors.Is(err, errIncomplete) {
+				if err := t.readElements(g, m.Attrs, elements); errors.Is(err, errIncomplete) {
 					incomplete = err
 				} else if err != nil {
 					return err
@@ -116,21 +114,13 @@ func (t *table) readOnce(g *carry.Guest) error {
 	for _, m := range rules {
 		t.Rules = append(t.Rules, object{unix.NFT_MSG_NEWRULE, m.Attrs.BigEndian(unix.NFTA_RULE_HANDLE), ruleRequest(m.Attrs)})
 	}
-	return cmp.Or(err, incomplete, t.checkCounts(counts))
+	return cmp.Or(err, incomplete, t.checkCounts(self[0].Attrs.BigEndian(unix.NFTA_TABLE_USE), chainUses))
 }
 
-func isEnd(element nlmsg.Attr) bool {
-	return element.Value.BigEndian(unix.NFTA_SET_ELEM_FLAGS)&unix.NFT_SET_ELEM_INTERVAL_END != 0
-}
-
-func (t *table) readElements(g *carry.Guest, of nlmsg.Attrs, uses *uses) error {
+func (t *table) readElements(g *carry.Guest, of nlmsg.Attrs, list elementLister) error {
 	set := none.AddText(unix.NFTA_SET_ELEM_LIST_SET, of.Text(unix.NFTA_SET_NAME))
-	elements, err := t.listElements(g, set)
-	uses.unlisted += expiredVerdicts(of, elements)
-	if slices.ContainsFunc(elements, isEnd) { // intervals are dumped in descending order, and added start first
-		slices.Reverse(elements)
-		elements = slices.CompactFunc(elements, func(a, b nlmsg.Attr) bool { return isEnd(a) && isEnd(b) }) // that of an expired one is still listed
-	}
+	elements, err := list(t, g, set)
+	elements = elementRequests(of, elements)
 	var chunk nlmsg.Attrs
 	for i, e := range elements {
 		if chunk = append(chunk, e.Raw...); i+1 == len(elements) || len(chunk) > 32<<10 && !isEnd(elements[i+1]) {

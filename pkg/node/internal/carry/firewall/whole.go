@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -16,20 +15,23 @@ import (
 
 // The kernel's lists of nftables objects can lack some without an error. This file makes sure that they don't.
 
-var errIncomplete = errors.New("the kernel has not listed all of it")
+var (
+	errIncomplete = errors.New("the kernel has not listed all of it")
+	errChanging   = fmt.Errorf("%w: a set keeps changing", errIncomplete)
+)
 
 // mostReads bounds how often one table or set is read.
 const mostReads = 4
 
+// elementLister is [table.someElements] or [table.allElements].
+type elementLister func(t *table, g *carry.Guest, set nlmsg.Attrs) ([]nlmsg.Attr, error)
+
 // read fills in the table's contents. Only if rules are being changed meanwhile may they be incomplete without an error.
-func (t *table) read(g *carry.Guest) (err error) {
+func (t *table) read(g *carry.Guest, elements elementLister) (err error) {
 	var generation nlmsg.Attrs
-	for try := range mostReads {
-		if try == mostReads-1 {
-			generation = rulesGeneration(g)
-		}
-		*t = table{Family: t.Family, Attrs: t.Attrs}
-		if err = t.readOnce(g); !errors.Is(err, errIncomplete) {
+	for try := 0; try < mostReads && !errors.Is(err, errChanging); try++ {
+		*t, generation = table{Family: t.Family, Attrs: t.Attrs}, rulesGeneration(g)
+		if err = t.readOnce(g, elements); !errors.Is(err, errIncomplete) {
 			return err
 		}
 	}
@@ -52,33 +54,9 @@ func rulesGeneration(g *carry.Guest) nlmsg.Attrs {
 	return nil
 }
 
-// uses is what the kernel counts of a table and of its chains.
-type uses struct {
-	table    uint64
-	chains   map[string]uint64
-	unlisted uint64 // at most so many of the latter are by elements that have expired
-}
-
-// expiredVerdicts is how many elements a map may have beyond those listed, until the kernel collects them.
-func expiredVerdicts(set nlmsg.Attrs, listed []nlmsg.Attr) uint64 {
-	if set.BigEndian(unix.NFTA_SET_DATA_TYPE) != unix.NFT_DATA_VERDICT || set.BigEndian(unix.NFTA_SET_FLAGS)&unix.NFT_SET_TIMEOUT == 0 {
-		return 0
-	}
-	if set.Get(setBackend) == nil { // this kernel does not tell the count either
-		return math.MaxUint32
-	}
-	count := set.BigEndian(setCount)
-	for _, e := range listed {
-		if count > 0 && !isEnd(e) {
-			count--
-		}
-	}
-	return count
-}
-
 // checkCounts compares what was listed with what the kernel counts: a list ends at an object that does not fit a datagram (see [nlmsg.ReadSize]).
 // A table is used by its objects, but for anonymous sets. A chain is used by its rules, by the verdicts that lead to it, and by its binding.
-func (t *table) checkCounts(kernel uses) error {
+func (t *table) checkCounts(tableUses uint64, chainUses map[string]uint64) error {
 	counted := map[string]uint64{}
 	follow := func(data nlmsg.Attrs) { counted[data.Get(unix.NFTA_DATA_VERDICT).Text(unix.NFTA_VERDICT_CHAIN)]++ }
 	var objects uint64
@@ -90,7 +68,7 @@ func (t *table) checkCounts(kernel uses) error {
 			counted[o.Attrs.Text(unix.NFTA_CHAIN_NAME)]++
 		}
 	}
-	if objects < kernel.table {
+	if objects < tableUses {
 		return fmt.Errorf("%w: a chain or flowtable has very many devices", errIncomplete)
 	}
 	for _, r := range t.Rules {
@@ -106,39 +84,47 @@ func (t *table) checkCounts(kernel uses) error {
 			follow(e.Value.Get(unix.NFTA_SET_ELEM_DATA))
 		}
 	}
+	expiring := slices.ContainsFunc(t.Objects, object.expiringVerdicts)
 	for _, o := range t.Objects {
-		name := o.Attrs.Text(unix.NFTA_CHAIN_NAME)
-		if o.Command != unix.NFT_MSG_NEWCHAIN || counted[name] >= kernel.chains[name] {
-			continue
-		}
-		missing := kernel.chains[name] - counted[name]
-		if missing > kernel.unlisted || o.Attrs.Get(unix.NFTA_CHAIN_HOOK) != nil { // no verdict leads to a chain with a hook
+		name, base := o.Attrs.Text(unix.NFTA_CHAIN_NAME), o.Attrs.Get(unix.NFTA_CHAIN_HOOK) != nil // no verdict leads to a base chain
+		if o.Command == unix.NFT_MSG_NEWCHAIN && counted[name] < chainUses[name] && (base || !expiring) {
 			return fmt.Errorf("%w, at chain %q: a rule has very many matches", errIncomplete, name)
 		}
-		kernel.unlisted -= missing
 	}
 	return nil
 }
 
-// listElements returns those of a set. The kernel continues a list after as many elements as it has given, so it skips some if it has removed
-// expired ones or resized the set between two datagrams. A list that may have filled one counts once it has all that lasts of the one before it.
-func (t *table) listElements(g *carry.Guest, set nlmsg.Attrs) (elements []nlmsg.Attr, err error) {
+// expiringVerdicts tells a map whose elements may still use a chain when they have expired and are no longer listed.
+func (o object) expiringVerdicts() bool {
+	return o.Command == unix.NFT_MSG_NEWSET && o.Attrs.BigEndian(unix.NFTA_SET_DATA_TYPE) == unix.NFT_DATA_VERDICT &&
+		o.Attrs.BigEndian(unix.NFTA_SET_FLAGS)&unix.NFT_SET_TIMEOUT != 0
+}
+
+// someElements lists those of a set once. The kernel continues a list after as many elements as it has given, so it skips some if it has removed
+// expired ones or resized the set between two datagrams.
+func (t *table) someElements(g *carry.Guest, set nlmsg.Attrs) (elements []nlmsg.Attr, err error) {
+	parts, err := t.list(g, unix.NFT_MSG_NEWSETELEM, set)
+	for _, m := range parts {
+		elements = slices.AppendSeq(elements, m.Attrs.Get(unix.NFTA_SET_ELEM_LIST_ELEMENTS).All)
+	}
+	return elements, err
+}
+
+// allElements takes a list that may have filled a datagram only when it has all that lasts of the one before it.
+func (t *table) allElements(g *carry.Guest, set nlmsg.Attrs) (elements []nlmsg.Attr, err error) {
 	var since time.Time
 	for try := range mostReads {
-		before, begun := elements, time.Now()
-		parts, err := t.list(g, unix.NFT_MSG_NEWSETELEM, set)
-		elements = nil
-		filled := 0
-		for _, m := range parts {
-			list := m.Attrs.Get(unix.NFTA_SET_ELEM_LIST_ELEMENTS)
-			elements, filled = slices.AppendSeq(elements, list.All), filled+len(list)
+		before, begun, size := elements, time.Now(), 0
+		elements, err = t.someElements(g, set)
+		for _, e := range elements {
+			size += len(e.Raw)
 		}
-		if err != nil || filled < nlmsg.SureSize/2 || try > 0 && hasAll(elements, before, time.Since(since)) {
+		if err != nil || try == 0 && size < nlmsg.SureSize/2 || try > 0 && hasAll(elements, before, time.Since(since)) {
 			return elements, err
 		}
 		since = begun
 	}
-	return elements, fmt.Errorf("%w: the set %q keeps changing", errIncomplete, set.Text(unix.NFTA_SET_ELEM_LIST_SET))
+	return elements, fmt.Errorf("%w (%q)", errChanging, set.Text(unix.NFTA_SET_ELEM_LIST_SET))
 }
 
 // hasAll tells whether a list has each element of an earlier one that has not expired in the time between them.

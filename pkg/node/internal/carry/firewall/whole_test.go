@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -82,8 +83,8 @@ func TestTablesAreReadWholeOrNotAtAll(t *testing.T) {
 		}`, 10},
 		"verdicts that expire": {`table ip t {
 			map ports { type inet_service : verdict; flags timeout; elements = { 1 timeout 1h : jump b }; }
-			chain in { ` + hook + ` jump b; }
-			chain b { tcp dport 22 accept; ` + large + `; drop; }
+			chain b { tcp dport 22 accept; }
+			chain in { ` + hook + ` jump b; ` + large + `; drop; }
 		}`, 4},
 		"first rule": {`table ip t { chain in { ` + hook + large + `; drop; }; }`, 2},
 	} {
@@ -124,7 +125,7 @@ func TestChainOfManyDevicesIsNotLeftOut(t *testing.T) {
 // The kernel goes on with a list after as many elements as it has given, also if it has removed some of those meanwhile.
 func TestExpiringElementsHideNoOthers(t *testing.T) {
 	const n = 3000
-	withRules(t, "table ip t { set s { type ipv4_addr; flags timeout; gc-interval 100ms; elements = { "+
+	withRules(t, "table ip t { set s { type ipv4_addr; flags timeout; gc-interval 500ms; elements = { "+
 		repeated(n, func(i int) string {
 			return fmt.Sprintf("10.0.%d.%d, 11.0.%[1]d.%[2]d timeout %dms", i/250, i%250, 200+i)
 		})+" }; }; }")
@@ -157,8 +158,8 @@ func TestExpiredElementsAreLeftBehind(t *testing.T) {
 			"10.0.1.5" + stays + ", 255.0.0.0/8" + gone,
 			"10.0.1.5" + gone + ", 255.0.0.0/8" + stays,
 		},
-		"map s { type ipv4_addr : verdict; flags timeout;":                         {"10.0.0.5" + gone + " : jump b, 10.0.0.6" + stays + " : jump b"},
-		"map s { type ipv4_addr : verdict; flags interval,timeout;":                {"10.0.0.0/24" + gone + " : jump b, 10.0.2.0/24" + stays + " : jump b"},
+		"map s { type ipv4_addr : verdict; flags timeout;":                         {"10.0.0.5" + gone + " : jump b, 10.0.0.6" + stays + " : jump b", "10.0.0.5" + gone + " : jump b, * : drop"},
+		"map s { type ipv4_addr : verdict; flags interval,timeout;":                {"10.0.0.0/24" + gone + " : jump b, 10.0.2.0/24" + stays + " : jump b", "0.0.0.0/8 : drop, 10.0.0.0/24" + gone + " : jump b, 224.0.0.0/3 : drop"},
 		"map s { type ipv4_addr . inet_service : verdict; flags interval,timeout;": {"10.0.0.0/24 . 22" + gone + " : jump b"},
 	} {
 		for _, elements := range layouts {
@@ -166,14 +167,7 @@ func TestExpiredElementsAreLeftBehind(t *testing.T) {
 				withRules(t, "table ip t { chain b { accept; }; "+kind+" elements = { "+elements+" }; }; }")
 				time.Sleep(50 * time.Millisecond)
 				before := listed(t)
-				tab, err := saved()
-				if err != nil {
-					t.Fatal(err)
-				}
-				withRules(t, "")
-				if err := withNetfilter(tab.load); err != nil {
-					t.Fatal(err)
-				}
+				move(t)
 				if after := listed(t); after != before || strings.Count(after, stays) != strings.Count(elements, stays) {
 					t.Errorf("it was %s, and is %s", before, after)
 				}
@@ -189,4 +183,57 @@ func listed(t *testing.T) string {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return string(out)
+}
+
+func TestEndOfAnExpiredFirstIntervalIsLeftBehind(t *testing.T) {
+	withRules(t, "table ip t { set s { type ipv4_addr; flags interval,timeout; elements = { 0.0.0.0/8 timeout 10ms, 10.0.1.5 }; }; }")
+	time.Sleep(50 * time.Millisecond)
+	move(t)
+	load(t, "add element ip t s { 0.0.0.0/5 }")
+}
+
+func TestElementWhoseTimeAPacketHasExtended(t *testing.T) {
+	withRules(t, `table ip t {
+		set k { type ipv4_addr; flags dynamic,timeout; timeout 1m; elements = { 127.0.0.1 }; }
+		chain out { type filter hook output priority 0; udp dport 2 update @k { ip daddr timeout 1h }; }
+	}`)
+	if err := netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fd)
+	if err := unix.Sendto(fd, nil, 0, &unix.SockaddrInet4{Port: 2, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		t.Fatal(err)
+	}
+	move(t)
+	if out, err := exec.CommandContext(t.Context(), "nft", "list", "ruleset").Output(); !regexp.MustCompile(`expires (59m|1h)`).Match(out) {
+		t.Errorf("%s, %v", out, err)
+	}
+}
+
+// A host's ban list has no limit of size, and the kernel may change it during each read.
+func TestHostWithAChangingSetIsRead(t *testing.T) {
+	withRules(t, "table ip t { chain in { type filter hook input priority 0; policy drop; }; set s { type ipv4_addr; flags timeout; gc-interval 4ms; elements = { "+
+		repeated(20000, func(i int) string {
+			return fmt.Sprintf("10.0.%d.%d, 11.0.%[1]d.%[2]d timeout %dms", i/250, i%250, 200+i)
+		})+" }; }; }")
+	if h, err := ReadHost(func(string) bool { return false }); len(h.Tables) != 1 || err != nil {
+		t.Errorf("%d tables, %v", len(h.Tables), err)
+	}
+}
+
+// move takes the test and its table into another new namespace.
+func move(t *testing.T) {
+	t.Helper()
+	tab, err := saved()
+	if err != nil {
+		t.Fatal(err)
+	}
+	withRules(t, "")
+	if err := withNetfilter(tab.load); err != nil {
+		t.Fatal(err)
+	}
 }
