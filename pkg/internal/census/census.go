@@ -120,7 +120,7 @@ var table = [Kinds]struct {
 	RoutingRules:    {"routing rules", 2000, 30 * µs},
 	FirewallObjects: {"firewall tables, chains and sets", 1500, 150 * µs},
 	FirewallRules:   {"firewall rules", 50000, 25 * µs},
-	SetElements:     {"elements of nftables sets", 50000, 10 * µs},
+	SetElements:     {"elements of nftables sets", 50000, 13 * µs},
 	IPSetElements:   {"elements of ipsets", 1000000, 2 * µs},
 	Connections:     {"tracked connections", 100000, 20 * µs},
 }

@@ -79,7 +79,7 @@ func ReadHost(skip func(table string) bool) (h Host, err error) {
 			if hostFamilies[t.Family] == "" || skip(t.name()) || m.Attrs.BigEndian(unix.NFTA_TABLE_FLAGS)&unix.NFT_TABLE_F_DORMANT != 0 {
 				continue
 			}
-			if err := t.read(g, (*table).someElements); err != nil { // its sets have no limit of size, and are only tried out
+			if err := t.read(g); err != nil {
 				return fmt.Errorf("nftables table %q: %w", t.name(), err)
 			}
 			if filter, ok := filterOf(t); ok {

@@ -65,7 +65,7 @@ func readTables(g *carry.Guest) (all []table, err error) {
 			}
 			return nil, fmt.Errorf("nftables table %q is owned by a process", t.name())
 		}
-		if err := t.read(g, (*table).allElements); err != nil {
+		if err := t.read(g); err != nil {
 			return nil, fmt.Errorf("nftables table %q: %w", t.name(), err)
 		}
 		all = append(all, t)
@@ -79,7 +79,7 @@ func (t *table) list(g *carry.Guest, command uint16, filter nlmsg.Attrs) ([]nlms
 	return slices.DeleteFunc(all, func(m nlmsg.Message) bool { return m.Attrs.Text(attrTable) != t.name() }), err
 }
 
-func (t *table) readOnce(g *carry.Guest, elements elementLister) error {
+func (t *table) readOnce(g *carry.Guest) error {
 	self, err := t.list(g, unix.NFT_MSG_NEWTABLE, nil)
 	if err != nil || len(self) == 0 {
 		return err
@@ -101,7 +101,7 @@ func (t *table) readOnce(g *carry.Guest, elements elementLister) error {
 			}
 			if command == unix.NFT_MSG_NEWSET {
 				o.Attrs = o.Attrs.AddBE32(unix.NFTA_SET_ID, uint32(o.Handle))
-				if err := t.readElements(g, m.Attrs, elements); errors.Is(err, errIncomplete) {
+				if err := t.readElements(g, m.Attrs); errors.Is(err, errIncomplete) {
 					incomplete = err
 				} else if err != nil {
 					return err
@@ -117,9 +117,9 @@ func (t *table) readOnce(g *carry.Guest, elements elementLister) error {
 	return cmp.Or(err, incomplete, t.checkCounts(self[0].Attrs.BigEndian(unix.NFTA_TABLE_USE), chainUses))
 }
 
-func (t *table) readElements(g *carry.Guest, of nlmsg.Attrs, list elementLister) error {
+func (t *table) readElements(g *carry.Guest, of nlmsg.Attrs) error {
 	set := none.AddText(unix.NFTA_SET_ELEM_LIST_SET, of.Text(unix.NFTA_SET_NAME))
-	elements, err := list(t, g, set)
+	elements, err := t.allElements(g, set)
 	elements = elementRequests(of, elements)
 	var chunk nlmsg.Attrs
 	for i, e := range elements {

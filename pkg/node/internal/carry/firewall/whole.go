@@ -23,15 +23,12 @@ var (
 // mostReads bounds how often one table or set is read.
 const mostReads = 4
 
-// elementLister is [table.someElements] or [table.allElements].
-type elementLister func(t *table, g *carry.Guest, set nlmsg.Attrs) ([]nlmsg.Attr, error)
-
 // read fills in the table's contents. Only if rules are being changed meanwhile may they be incomplete without an error.
-func (t *table) read(g *carry.Guest, elements elementLister) (err error) {
+func (t *table) read(g *carry.Guest) (err error) {
 	var generation nlmsg.Attrs
 	for try := 0; try < mostReads && !errors.Is(err, errChanging); try++ {
 		*t, generation = table{Family: t.Family, Attrs: t.Attrs}, rulesGeneration(g)
-		if err = t.readOnce(g, elements); !errors.Is(err, errIncomplete) {
+		if err = t.readOnce(g); !errors.Is(err, errIncomplete) {
 			return err
 		}
 	}
@@ -112,6 +109,9 @@ func (t *table) someElements(g *carry.Guest, set nlmsg.Attrs) (elements []nlmsg.
 
 // allElements takes a list that may have filled a datagram only when it has all that lasts of the one before it.
 func (t *table) allElements(g *carry.Guest, set nlmsg.Attrs) (elements []nlmsg.Attr, err error) {
+	if g.Running() { // a check, or a host: they are only tried out
+		return t.someElements(g, set)
+	}
 	var since time.Time
 	for try := range mostReads {
 		before, begun, size := elements, time.Now(), 0

@@ -49,6 +49,7 @@ func shortOfMemory(t *testing.T) {
 // saved returns the one table that a migration would carry.
 func saved() (tab table, err error) {
 	err = here(func(g *carry.Guest) error {
+		g.Still = true
 		u, err := readRules(g)
 		if err == nil {
 			tab = u.Tables[0]
