@@ -13,7 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 )
 
-// The kernel's lists of nftables objects can lack some without an error. This file makes sure that they don't.
+// The kernel's lists of nftables objects can lack some without an error. This file looks for such gaps.
 
 var (
 	errIncomplete = errors.New("the kernel has not listed all of it")
@@ -23,7 +23,7 @@ var (
 // mostReads bounds how often one table or set is read.
 const mostReads = 4
 
-// read fills in the table's contents. Only if rules are being changed meanwhile may they be incomplete without an error.
+// read fills in the table's contents. Only while a running container or a host changes its rules may they be incomplete without an error.
 func (t *table) read(g *carry.Guest) (err error) {
 	var generation nlmsg.Attrs
 	for try := 0; try < mostReads && !errors.Is(err, errChanging); try++ {
@@ -32,7 +32,7 @@ func (t *table) read(g *carry.Guest) (err error) {
 			return err
 		}
 	}
-	if now := rulesGeneration(g); now != nil && generation != nil && !bytes.Equal(now, generation) {
+	if now := rulesGeneration(g); g.Running() && now != nil && generation != nil && !bytes.Equal(now, generation) {
 		return nil
 	}
 	return err

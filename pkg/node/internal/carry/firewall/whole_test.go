@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -236,5 +237,33 @@ func move(t *testing.T) {
 	withRules(t, "")
 	if err := withNetfilter(tab.load); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// The agent itself adds tables to a frozen container's namespace.
+func TestTransactionsExcuseNoGapInTheFreeze(t *testing.T) {
+	withRules(t, "table ip t { chain in { type filter hook input priority 0; "+strings.Repeat("counter ", 120)+"; drop; }; }")
+	shortOfMemory(t)
+	c, err := nlmsg.Open(unix.NETLINK_NETFILTER)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	end := time.Now().Add(300 * time.Millisecond)
+	wg.Go(func() {
+		other := table{Family: unix.NFPROTO_INET}
+		for i := 0; time.Now().Before(end); i++ {
+			if err := commit(c, other.message(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, none.AddText(attrTable, fmt.Sprint("other", i)))); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Millisecond)
+		}
+	})
+	for time.Now().Before(end) {
+		if tab, err := saved(); len(tab.Rules) != 2 && err == nil {
+			t.Fatalf("%d rules", len(tab.Rules))
+		}
 	}
 }
