@@ -187,7 +187,8 @@ func TestLimitOfRememberedNames(t *testing.T) {
 func FuzzStartCheck(f *testing.F) {
 	f.Add("sbin>usr/sbin usr/sbin/init>../a a")
 	f.Fuzz(func(t *testing.T, files string) {
-		if err := surveyOf(append(strings.Fields(files), "sbin=", "sbin/init")...).checkStart(cluster.Spec{}); strings.HasPrefix(fmt.Sprint(err), "its init") && len(files) < maxLookupBytes/100 {
+		// The last names make the init and undo any link on the way to it. The empty one is the root.
+		if err := surveyOf(append(strings.Fields(files), "=", "sbin=", "sbin/init")...).checkStart(cluster.Spec{}); strings.HasPrefix(fmt.Sprint(err), "its init") && len(files) < maxLookupBytes/100 {
 			t.Error(err)
 		}
 	})
