@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -262,8 +263,8 @@ func TestTransactionsExcuseNoGapInTheFreeze(t *testing.T) {
 		}
 	})
 	for time.Now().Before(end) {
-		if tab, err := saved(); len(tab.Rules) != 2 && err == nil {
-			t.Fatalf("%d rules", len(tab.Rules))
+		if tab, err := saved(); err == nil && len(tab.Rules) != 2 || err != nil && !errors.Is(err, errIncomplete) {
+			t.Fatalf("%d rules, %v", len(tab.Rules), err)
 		}
 	}
 }
