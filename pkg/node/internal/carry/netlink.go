@@ -1,6 +1,7 @@
 package carry
 
 import (
+	"bytes"
 	"cmp"
 
 	"golang.org/x/sys/unix"
@@ -26,13 +27,23 @@ func (g *Guest) Netlink(protocol int) (*nlmsg.Conn, error) {
 // Dump is [nlmsg.Conn.Dump] in the container. A kernel without the protocol or the request has no such objects.
 func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Message, err error) {
 	c, err := g.Netlink(protocol)
-	if err == nil {
-		all, err = c.Dump(withRoom(protocol, nlmsg.Message{Type: typ, Header: header}), len(header))
+	switch request := withRoom(protocol, nlmsg.Message{Type: typ, Header: header}); {
+	case err != nil:
+	case protocol == unix.NETLINK_ROUTE && (typ == unix.RTM_GETADDR || typ == unix.RTM_GETNEIGH && g.Still): // traffic keeps changing neighbours
+		all, err = c.DumpTwice(request, len(header), sameAddress)
+	default:
+		all, err = c.Dump(request, len(header))
 	}
 	if nlmsg.Unsupported(err) {
 		return nil, nil
 	}
 	return all, err
+}
+
+// sameAddress compares two addresses or two neighbours, but for their timers and states. Both have the device at the same place.
+func sameAddress(a, b nlmsg.Message) bool {
+	same := func(typ uint16) bool { return bytes.Equal(a.Attrs.Get(typ), b.Attrs.Get(typ)) }
+	return bytes.Equal(a.Header[4:8], b.Header[4:8]) && same(unix.IFA_ADDRESS) && same(unix.IFA_LOCAL) // or NDA_DST and NDA_LLADDR
 }
 
 // Visit is Dump for a [Counter], which keeps no object. After an error the guest can only be closed.

@@ -3,6 +3,7 @@ package netstate
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"reflect"
@@ -170,6 +171,52 @@ func TestVanishingAddressesHideNoOthers(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// A list of neighbours goes on at a position in a hash bucket, and is never marked as interrupted.
+func TestVanishingNeighboursHideNoOthers(t *testing.T) {
+	const lasting, vanishing = 300, 600
+	defer func(size int) { nlmsg.ReadSize = size }(nlmsg.ReadSize)
+	nlmsg.ReadSize = nlmsg.SureSize
+	for round := range 40 {
+		inUse(t, func(g *carry.Guest) error {
+			g.Still = true
+			c, err := g.Netlink(unix.NETLINK_ROUTE)
+			if err != nil {
+				return err
+			}
+			h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+			if err != nil {
+				return err
+			}
+			defer h.Close()
+			l, err := h.LinkByName(device)
+			random := rand.New(rand.NewPCG(1, uint64(round)))
+			var entered []*netlink.Neigh
+			for _, i := range random.Perm(1 << 16)[:lasting+vanishing] {
+				if err != nil {
+					return err
+				}
+				n := &netlink.Neigh{LinkIndex: l.Attrs().Index, IP: net.IP{10, 0, byte(i >> 8), byte(i)}, State: unix.NUD_PERMANENT, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
+				entered, err = append(entered, n), h.NeighAdd(n)
+			}
+			*c = *c.Through(func(fd int, request []byte) error {
+				_, err := unix.Write(fd, request) // the kernel makes the first datagram
+				for ; len(entered) > lasting && err == nil; entered = entered[:len(entered)-1] {
+					err = h.NeighDel(entered[len(entered)-1])
+				}
+				return err
+			})
+			all, err := g.Dump(unix.NETLINK_ROUTE, unix.RTM_GETNEIGH, append([]byte{unix.AF_INET}, make([]byte, unix.SizeofNdMsg-1)...))
+			missing := slices.DeleteFunc(entered, func(n *netlink.Neigh) bool {
+				return slices.ContainsFunc(all, func(m nlmsg.Message) bool { return n.IP.Equal(net.IP(m.Attrs.Get(unix.NDA_DST))) })
+			})
+			if len(missing) > 0 {
+				t.Errorf("the list lacks %v", missing)
+			}
+			return err
+		})
+	}
 }
 
 // Nothing here names these, as nothing names what a later kernel adds.

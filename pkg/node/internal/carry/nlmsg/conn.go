@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -34,9 +35,12 @@ var ReadSize = 32 << 10
 // SureSize is what a page holds beside the kernel's own data.
 const SureSize = 3776
 
+// mostTries bounds how often a list is read while its objects change.
+const mostTries = 20
+
 var (
 	errTooLarge    = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
-	errInterrupted = errors.New("network devices or addresses keep changing while they are read; try again")
+	errInterrupted = errors.New("network devices, addresses or neighbours keep changing while they are read; try again")
 )
 
 // Open connects to a protocol in the calling thread's network namespace.
@@ -80,9 +84,24 @@ func (c *Conn) Dump(request Message, headerSize int) (all []Message, err error) 
 	return c.Ask(request, headerSize)
 }
 
+// DumpTwice is Dump for a list that the kernel goes on with at a position: it skips an object if an earlier one has gone between two
+// datagrams, and does not always say so. A list that may have filled a datagram is taken only when the next has the same objects.
+func (c *Conn) DumpTwice(request Message, headerSize int, same func(a, b Message) bool) (all []Message, err error) {
+	for try := range mostTries {
+		before, size := all, 0
+		all, err = c.Dump(request, headerSize)
+		for _, m := range all {
+			size += unix.NLMSG_HDRLEN + len(m.Header) + len(m.Attrs)
+		}
+		if err != nil || size < SureSize/2 || try > 0 && slices.EqualFunc(all, before, same) {
+			return all, err
+		}
+	}
+	return all, errInterrupted
+}
+
 // Ask returns the answers to any request.
 func (c *Conn) Ask(request Message, headerSize int) (all []Message, err error) {
-	const mostTries = 20
 	for range mostTries {
 		all = nil
 		if err = c.exchange([]Message{request}, headerSize, func(m Message) error { all = append(all, m); return nil }); err != errInterrupted {
