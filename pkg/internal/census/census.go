@@ -116,7 +116,7 @@ var table = [Kinds]struct {
 	Messages:        {"System V messages", 4000, 50 * µs},
 	Devices:         {"network devices", 64, 2000 * µs}, // the agent keeps each one's sysctls open
 	Addresses:       {"addresses", 2000, 70 * µs},
-	Routes:          {"routes and neighbours", 100000, 25 * µs},
+	Routes:          {"routes and neighbours", 100000, 30 * µs},
 	RoutingRules:    {"routing rules", 2000, 30 * µs},
 	FirewallObjects: {"firewall tables, chains and sets", 1500, 150 * µs},
 	FirewallRules:   {"firewall rules", 50000, 25 * µs},

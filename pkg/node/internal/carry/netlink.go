@@ -29,8 +29,11 @@ func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Messa
 	c, err := g.Netlink(protocol)
 	switch request := withRoom(protocol, nlmsg.Message{Type: typ, Header: header}); {
 	case err != nil:
-	case protocol == unix.NETLINK_ROUTE && (typ == unix.RTM_GETADDR || typ == unix.RTM_GETNEIGH && g.Still): // traffic keeps changing neighbours
-		all, err = c.DumpTwice(request, len(header), sameAddress)
+	case protocol == unix.NETLINK_ROUTE && expiring[typ] != nil && (g.Still || typ == unix.RTM_GETADDR):
+		all, err = c.DumpTwice(request, len(header), func(a, b nlmsg.Message) bool {
+			const identity = 8 // of the header; flags and states follow
+			return bytes.Equal(a.Header[:identity], b.Header[:identity]) && bytes.Equal(a.Attrs.Without(expiring[typ]...), b.Attrs.Without(expiring[typ]...))
+		})
 	default:
 		all, err = c.Dump(request, len(header))
 	}
@@ -40,10 +43,12 @@ func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Messa
 	return all, err
 }
 
-// sameAddress compares two addresses or two neighbours, but for their timers and states. Both have the device at the same place.
-func sameAddress(a, b nlmsg.Message) bool {
-	same := func(typ uint16) bool { return bytes.Equal(a.Attrs.Get(typ), b.Attrs.Get(typ)) }
-	return bytes.Equal(a.Header[4:8], b.Header[4:8]) && same(unix.IFA_ADDRESS) && same(unix.IFA_LOCAL) // or NDA_DST and NDA_LLADDR
+// expiring are the lists from which the kernel's timers remove objects, each with the attributes that time alone changes.
+// Those of a running container are read once, but for its addresses: traffic can keep changing the others.
+var expiring = map[uint16][]uint16{
+	unix.RTM_GETADDR:  {unix.IFA_CACHEINFO},
+	unix.RTM_GETROUTE: {unix.RTA_CACHEINFO},
+	unix.RTM_GETNEIGH: {unix.NDA_CACHEINFO, unix.NDA_PROBES},
 }
 
 // Visit is Dump for a [Counter], which keeps no object. After an error the guest can only be closed.

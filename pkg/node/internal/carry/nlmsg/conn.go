@@ -40,7 +40,7 @@ const mostTries = 20
 
 var (
 	errTooLarge    = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
-	errInterrupted = errors.New("network devices, addresses or neighbours keep changing while they are read; try again")
+	errInterrupted = errors.New("network devices, addresses, routes or neighbours keep changing while they are read; try again")
 )
 
 // Open connects to a protocol in the calling thread's network namespace.
