@@ -1,7 +1,6 @@
 package carry
 
 import (
-	"bytes"
 	"cmp"
 
 	"golang.org/x/sys/unix"
@@ -29,11 +28,8 @@ func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Messa
 	c, err := g.Netlink(protocol)
 	switch request := withRoom(protocol, nlmsg.Message{Type: typ, Header: header}); {
 	case err != nil:
-	case protocol == unix.NETLINK_ROUTE && expiring[typ] != nil && (g.Still || typ == unix.RTM_GETADDR):
-		all, err = c.DumpTwice(request, len(header), func(a, b nlmsg.Message) bool {
-			const identity = 8 // of the header; flags and states follow
-			return bytes.Equal(a.Header[:identity], b.Header[:identity]) && bytes.Equal(a.Attrs.Without(expiring[typ]...), b.Attrs.Without(expiring[typ]...))
-		})
+	case protocol == unix.NETLINK_ROUTE && (typ == unix.RTM_GETADDR || g.Still && (typ == unix.RTM_GETROUTE || typ == unix.RTM_GETNEIGH)):
+		all, err = g.dumpTwice(c, request)
 	default:
 		all, err = c.Dump(request, len(header))
 	}
@@ -41,14 +37,6 @@ func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Messa
 		return nil, nil
 	}
 	return all, err
-}
-
-// expiring are the lists from which the kernel's timers remove objects, each with the attributes that time alone changes.
-// Those of a running container are read once, but for its addresses: traffic can keep changing the others.
-var expiring = map[uint16][]uint16{
-	unix.RTM_GETADDR:  {unix.IFA_CACHEINFO},
-	unix.RTM_GETROUTE: {unix.RTA_CACHEINFO},
-	unix.RTM_GETNEIGH: {unix.NDA_CACHEINFO, unix.NDA_PROBES},
 }
 
 // Visit is Dump for a [Counter], which keeps no object. After an error the guest can only be closed.

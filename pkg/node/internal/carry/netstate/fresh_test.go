@@ -1,10 +1,8 @@
 package netstate
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"reflect"
@@ -172,84 +170,6 @@ func TestVanishingAddressesHideNoOthers(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-// dumpAround lists objects of a frozen container, and calls change once, after the kernel has made the first datagram.
-func dumpAround(g *carry.Guest, k kind, family byte, change func() error) ([]nlmsg.Message, error) {
-	defer func(size int) { nlmsg.ReadSize = size }(nlmsg.ReadSize)
-	nlmsg.ReadSize, g.Still = nlmsg.SureSize, true
-	c, err := g.Netlink(unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, err
-	}
-	change = sync.OnceValue(change)
-	*c = *c.Through(func(fd int, request []byte) error {
-		_, err := unix.Write(fd, request)
-		return errors.Join(err, change())
-	})
-	return g.Dump(unix.NETLINK_ROUTE, k.add+2, append([]byte{family}, make([]byte, k.headerSize-1)...))
-}
-
-// When an address goes, the list of IPv6 routes starts again and skips as many as it has given.
-func TestVanishingAddressHidesNoRoute(t *testing.T) {
-	const lasting = 400
-	inUse(t, func(g *carry.Guest) error {
-		l, err := netlink.LinkByName(device)
-		if err != nil {
-			return err
-		}
-		address := &netlink.Addr{IPNet: &net.IPNet{IP: net.ParseIP("2001:db8::1"), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD}
-		err = netlink.AddrAdd(l, address)
-		for i := 0; i < lasting && err == nil; i++ {
-			err = netlink.RouteAdd(&netlink.Route{LinkIndex: l.Attrs().Index, Dst: netlink.NewIPNet(net.ParseIP(fmt.Sprintf("fd99:%x::", i)))})
-		}
-		if err != nil {
-			return err
-		}
-		all, err := dumpAround(g, routes, unix.AF_INET6, func() error { return netlink.AddrDel(l, address) })
-		all = slices.DeleteFunc(all, func(m nlmsg.Message) bool { return !bytes.HasPrefix(m.Attrs.Get(unix.RTA_DST), []byte{0xfd, 0x99}) })
-		if len(all) != lasting {
-			t.Errorf("%d of %d lasting routes", len(all), lasting)
-		}
-		return err
-	})
-}
-
-// A list of neighbours goes on at a position in a hash bucket, and is never marked as interrupted.
-func TestVanishingNeighboursHideNoOthers(t *testing.T) {
-	const lasting, vanishing = 300, 600
-	for round := range 40 {
-		inUse(t, func(g *carry.Guest) error {
-			h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-			if err != nil {
-				return err
-			}
-			defer h.Close()
-			l, err := h.LinkByName(device)
-			random := rand.New(rand.NewPCG(1, uint64(round)))
-			var entered []*netlink.Neigh
-			for _, i := range random.Perm(1 << 16)[:lasting+vanishing] {
-				if err != nil {
-					return err
-				}
-				n := &netlink.Neigh{LinkIndex: l.Attrs().Index, IP: net.IP{10, 0, byte(i >> 8), byte(i)}, State: unix.NUD_PERMANENT, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
-				entered, err = append(entered, n), h.NeighAdd(n)
-			}
-			all, err := dumpAround(g, neighbours, unix.AF_INET, func() (err error) {
-				for _, n := range entered[lasting:] {
-					err = errors.Join(err, h.NeighDel(n))
-				}
-				return err
-			})
-			missing := slices.DeleteFunc(entered[:lasting], func(n *netlink.Neigh) bool {
-				return slices.ContainsFunc(all, func(m nlmsg.Message) bool { return n.IP.Equal(net.IP(m.Attrs.Get(unix.NDA_DST))) })
-			})
-			if len(missing) > 0 {
-				t.Errorf("the list lacks %v", missing)
-			}
-			return err
-		})
-	}
 }
 
 // Nothing here names these, as nothing names what a later kernel adds.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -35,12 +34,13 @@ var ReadSize = 32 << 10
 // SureSize is what a page holds beside the kernel's own data.
 const SureSize = 3776
 
-// mostTries bounds how often a list is read while its objects change.
-const mostTries = 20
+// MostTries bounds how often a list is read while its objects change.
+const MostTries = 20
 
 var (
-	errTooLarge    = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
-	errInterrupted = errors.New("network devices, addresses, routes or neighbours keep changing while they are read; try again")
+	errTooLarge = fmt.Errorf("a device, route or other network object is too large to be read: %w", unix.EMSGSIZE)
+	// ErrChanging is the error after [MostTries].
+	ErrChanging = errors.New("network devices, addresses, routes or neighbours keep changing while they are read; try again")
 )
 
 // Open connects to a protocol in the calling thread's network namespace.
@@ -84,27 +84,11 @@ func (c *Conn) Dump(request Message, headerSize int) (all []Message, err error) 
 	return c.Ask(request, headerSize)
 }
 
-// DumpTwice is Dump for a list that the kernel goes on with at a position: it skips an object if an earlier one has gone between two
-// datagrams, and does not always say so. A list that may have filled a datagram is taken only when the next has the same objects.
-func (c *Conn) DumpTwice(request Message, headerSize int, same func(a, b Message) bool) (all []Message, err error) {
-	for try := range mostTries {
-		before, size := all, 0
-		all, err = c.Dump(request, headerSize)
-		for _, m := range all {
-			size += unix.NLMSG_HDRLEN + len(m.Header) + len(m.Attrs)
-		}
-		if err != nil || size < SureSize/2 || try > 0 && slices.EqualFunc(all, before, same) {
-			return all, err
-		}
-	}
-	return all, errInterrupted
-}
-
 // Ask returns the answers to any request.
 func (c *Conn) Ask(request Message, headerSize int) (all []Message, err error) {
-	for range mostTries {
+	for range MostTries {
 		all = nil
-		if err = c.exchange([]Message{request}, headerSize, func(m Message) error { all = append(all, m); return nil }); err != errInterrupted {
+		if err = c.exchange([]Message{request}, headerSize, func(m Message) error { all = append(all, m); return nil }); err != ErrChanging {
 			break
 		}
 	}
@@ -114,7 +98,7 @@ func (c *Conn) Ask(request Message, headerSize int) (all []Message, err error) {
 // Visit is Dump for one object at a time, and may miss some while others change. After an error of visit the connection can only be closed.
 func (c *Conn) Visit(request Message, headerSize int, visit func(Message) error) error {
 	request.Flags |= unix.NLM_F_DUMP
-	if err := c.exchange([]Message{request}, headerSize, visit); err != errInterrupted {
+	if err := c.exchange([]Message{request}, headerSize, visit); err != ErrChanging {
 		return err
 	}
 	return nil
@@ -154,11 +138,11 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 		}
 		for _, m := range all {
 			if c.consistent && m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 && failed == nil {
-				failed = errInterrupted
+				failed = ErrChanging
 			}
 			switch typ := m.Header.Type; {
 			case typ == unix.NLMSG_ERROR || typ == unix.NLMSG_DONE:
-				if len(m.Data) >= 4 && (failed == nil || failed == errInterrupted) && int32(native.Uint32(m.Data)) < 0 {
+				if len(m.Data) >= 4 && (failed == nil || failed == ErrChanging) && int32(native.Uint32(m.Data)) < 0 {
 					failed = unix.Errno(-int32(native.Uint32(m.Data)))
 				}
 			case len(m.Data) >= headerSize:
