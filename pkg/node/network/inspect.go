@@ -49,6 +49,7 @@ func (all Interfaces) Inspect(pid int) (g cluster.GuestNetwork, err error) {
 		}
 	}
 	if len(routes) > 0 {
+		_ = h.SetStrictCheck(true) // else learned path MTUs are listed too, and can hide routes
 		err = h.RouteListFilteredIter(netlink.FAMILY_ALL, &netlink.Route{}, 0, func(r netlink.Route) bool {
 			gateways := []net.IP{r.Gw}
 			for _, hop := range r.MultiPath {

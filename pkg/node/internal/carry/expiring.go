@@ -31,16 +31,13 @@ func (g *Guest) dumpTwice(c *nlmsg.Conn, request nlmsg.Message) ([]nlmsg.Message
 	return nil, nlmsg.ErrChanging
 }
 
-// appendLasting appends an object without its timers and state, and nothing for a path MTU or a neighbour that the kernel has learned.
+// appendLasting appends an object without its timers and state, and nothing for a neighbour that the kernel has learned.
 func appendLasting(to []byte, m nlmsg.Message) []byte {
 	const identity, ndaFlagsExt = 8, 15 // flags and state follow in the header
 	switch m.Type {
 	case unix.RTM_NEWADDR:
 		m.Attrs = m.Attrs.Without(unix.IFA_CACHEINFO)
 	case unix.RTM_NEWROUTE:
-		if binary.NativeEndian.Uint32(m.Header[identity:])&unix.RTM_F_CLONED != 0 {
-			return to
-		}
 		m.Attrs = m.Attrs.Without(unix.RTA_CACHEINFO)
 	case unix.RTM_NEWNEIGH:
 		state, flags := binary.NativeEndian.Uint16(m.Header[identity:]), m.Header[identity+2]

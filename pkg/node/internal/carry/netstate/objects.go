@@ -100,7 +100,7 @@ var routes = kind{
 }
 
 func routeRequest(m *nlmsg.Message) bool {
-	if !isIP(m) || native.Uint32(m.Header[8:])&unix.RTM_F_CLONED != 0 {
+	if !isIP(m) {
 		return false
 	}
 	mask(m.Header[8:], unix.RTNH_F_ONLINK)

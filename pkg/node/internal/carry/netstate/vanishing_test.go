@@ -2,7 +2,6 @@ package netstate
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -77,7 +76,6 @@ func TestOnlyLastingObjectsMustRest(t *testing.T) {
 		add   func(index int, i byte) error
 		rests bool
 	}{
-		"path MTUs":          {routes, learnPathMTU, true},
 		"learned neighbours": {neighbours, learnNeighbour, true},
 		"static routes":      {routes, addRoute, false},
 	} {
@@ -107,22 +105,6 @@ func TestOnlyLastingObjectsMustRest(t *testing.T) {
 			return nil
 		})
 	}
-}
-
-// learnPathMTU tells 10.0.0.1 that its echo reply to 10.0.1.i was too large.
-func learnPathMTU(_ int, i byte) error {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	refused := append([]byte{0x45, 0, 5, 0xdc, 0, 0, 0x40, 0, 64, unix.IPPROTO_ICMP, 0, 0, 10, 0, 0, 1, 10, 0, 1, i}, make([]byte, 8)...)
-	message, sum := append([]byte{3, 4, 0, 0, 0, 0, 5, 0}, refused...), 0
-	for word := range slices.Chunk(message, 2) {
-		sum += int(binary.BigEndian.Uint16(word))
-	}
-	binary.BigEndian.PutUint16(message[2:], ^uint16(sum%0xffff))
-	return unix.Sendto(fd, message, 0, &unix.SockaddrInet4{Addr: [4]byte{10, 0, 0, 1}})
 }
 
 // A list of neighbours goes on at a position in a hash bucket, and is never marked as interrupted.

@@ -19,12 +19,11 @@ type Message struct {
 
 // Conn is a netlink socket. The kernel answers within the system calls, so nothing here blocks.
 type Conn struct {
-	fd    int
-	buf   []byte
-	write func(fd int, data []byte) error
-	stuck *bool // in a dump that cannot go on
-	// consistent has a dump repeated if the kernel says that its objects have changed meanwhile. It says so of netfilter's after any transaction.
-	consistent bool
+	fd       int
+	buf      []byte
+	write    func(fd int, data []byte) error
+	stuck    *bool // in a dump that cannot go on
+	protocol int
 }
 
 // ReadSize is the largest datagram of a new connection. The kernel makes those of a dump that large only while it has contiguous memory to spare,
@@ -52,7 +51,7 @@ func Open(protocol int) (*Conn, error) {
 	const largestBatch = 256 << 20
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, largestBatch) // else Do reports EMSGSIZE
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
-	return &Conn{fd, make([]byte, ReadSize), write, new(bool), protocol != unix.NETLINK_NETFILTER}, nil
+	return &Conn{fd, make([]byte, ReadSize), write, new(bool), protocol}, nil
 }
 
 func write(fd int, data []byte) error {
@@ -62,7 +61,7 @@ func write(fd int, data []byte) error {
 
 // Through returns the same connection, whose requests another function writes.
 func (c *Conn) Through(write func(fd int, data []byte) error) *Conn {
-	return &Conn{c.fd, c.buf, write, c.stuck, c.consistent}
+	return &Conn{c.fd, c.buf, write, c.stuck, c.protocol}
 }
 
 // Close closes the socket.
@@ -115,6 +114,14 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 		out = append(append(native.AppendUint64(out, 0), m.Header...), m.Attrs...)
 		out = append(out, make([]byte, align(len(out))-len(out))...)
 	}
+	// Only a strict request for routes leaves out the learned path MTUs. The kernel lists those again for each route with their gateway, and
+	// skips routes if a datagram ends among them.
+	if c.protocol == unix.NETLINK_ROUTE && len(requests) == 1 && requests[0].Type == unix.RTM_GETROUTE {
+		if err := unix.SetsockoptInt(c.fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1); err != nil {
+			return os.NewSyscallError("netlink setsockopt", err)
+		}
+		defer unix.SetsockoptInt(c.fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 0)
+	}
 	if err := c.write(c.fd, out); err != nil {
 		return os.NewSyscallError("netlink write", err)
 	}
@@ -137,7 +144,7 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 			return err
 		}
 		for _, m := range all {
-			if c.consistent && m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 && failed == nil {
+			if c.protocol != unix.NETLINK_NETFILTER && m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 && failed == nil { // netfilter says so after any transaction
 				failed = ErrChanging
 			}
 			switch typ := m.Header.Type; {
