@@ -14,8 +14,10 @@ func TestCPython(t *testing.T) {
 			select selectors poll epoll socket ssl asyncio.test_events asyncio.test_unix_events asyncio.test_sendfile
 			signal threadsignals thread threading fork1 wait3 wait4 subprocess pty tty termios multiprocessing_fork.test_processes`),
 		cpus: "1",
-		// Without any move, the first of these never ends, and the second breaks the report.
-		script: `python3 -m test --timeout 300 --randseed 1 --ignore test_print_exception_gh_102056 --ignore '*UDPLITE*' --tempdir $PWD/tmp --junit-xml $PWD/results.xml test_$1`,
+		// Two tests wait for a time of day. They must measure by that clock: the monotonic one omits part of a move.
+		// Without any move, the first ignored test never ends, and the second breaks the report.
+		script: `if test $1 = os; then sed '/def .*_TIMER_ABSTIME/,/assertGreater/ s/perf_counter/time/' /usr/lib/python3*/test/test_os.py >test_os.py; from="--testdir $PWD"; fi
+			python3 -m test $from --timeout 300 --randseed 1 --ignore test_print_exception_gh_102056 --ignore '*UDPLITE*' --tempdir $PWD/tmp --junit-xml $PWD/results.xml test_$1`,
 		results: func(t *testing.T, g guest, dir string) map[string]string {
 			var report struct {
 				Cases []struct {
