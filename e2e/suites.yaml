@@ -935,7 +935,7 @@ suites:
   - name: vm-identity
     groups: [vm]
     minutes: 9.5
-    load: emulates
+    load: alone
     packages: [./e2e/vm]
     tests: [TestFileIdentity]
     args: [-vm]
