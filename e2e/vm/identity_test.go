@@ -53,7 +53,7 @@ func TestFileIdentity(t *testing.T) {
 		inUse(t)
 	})
 	check(t, "the file stays in use in a move", func(t *testing.T) {
-		g.move(t)
+		g.move(t, "--standby=false") // the hosts do not randomize addresses, so each new sleep would be a misfit of twins
 		inUse(t)
 	})
 	check(t, "the listing and the find miss nothing", func(t *testing.T) {
